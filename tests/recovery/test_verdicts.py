@@ -566,9 +566,30 @@ def test_a_pod_that_is_ahead_is_a_choice(pods: SimulatedStatefulSet) -> None:
     write_in_pod(pods, 2, "only-in-2")
     with pods.crashed():
         put_back(disks)
-        waiting = {"containers": [{**pods.container, "image": "cannot-be-pulled"}]}
-        pods.pods["etcd-2"] = {"metadata": {"name": "etcd-2", "uid": "waiting"}, "spec": waiting}
+        keep_waiting(pods, "etcd-2")
     write_in_pod(pods, 0, "later")
+    assert InPods(pods).look() == Look("data-apart", "recover", "source-unclear")
+
+
+def test_a_later_term_does_not_overrule_a_write_that_is_in_the_database(pods: SimulatedStatefulSet) -> None:
+    """No further write has marked it as committed in the log. The majority went back, and has had more elections since."""
+
+    def term_of(index: int) -> int:
+        return pods.ask(index, lambda client: client.maintenance.status()).raft_term
+
+    with pods.crashed():
+        disks = copy_disks(pods.place, pods.data(0), pods.data(1))
+    write_in_pod(pods, 2, "only-in-2")
+    term, database = term_of(2), pods.data(2) / "member/snap/db"
+    assert wait_until(lambda: b"only-in-2" in database.read_bytes(), SystemClock(), timeout=60)
+    with pods.crashed():
+        put_back(disks)
+        keep_waiting(pods, "etcd-2")
+    write_in_pod(pods, 0, "later")
+    while term_of(0) <= term:
+        with pods.crashed():
+            keep_waiting(pods, "etcd-2")
+        write_in_pod(pods, 0, "later")
     assert InPods(pods).look() == Look("data-apart", "recover", "source-unclear")
 
 
@@ -590,6 +611,12 @@ def test_healthy_pods_are_left_alone_and_their_alarm_is_repaired(pods: Simulated
     assert (cause, advice.split()[:2], plan) == ("quota-exceeded", ["doctor", "--fix"], "cluster-healthy")
     assert InPods(pods).follow() == "healthy"
     write_in_pod(pods, 0, "later")
+
+
+def keep_waiting(pods: SimulatedStatefulSet, name: str) -> None:
+    """The etcd of this pod does not start."""
+    waiting = {"containers": [{**pods.container, "image": "cannot-be-pulled"}]}
+    pods.pods[name] = {"metadata": {"name": name, "uid": "waiting"}, "spec": waiting}
 
 
 def write_in_pod(pods: SimulatedStatefulSet, index: int, *keys: str) -> None:

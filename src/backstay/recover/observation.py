@@ -100,7 +100,7 @@ def read_own_member(etcd: Installation, files: MemberFiles) -> MemberState:
         id=log.owner.node_id,
         cluster_id=log.owner.cluster_id,
         lists=members,
-        log=RaftLog(log.last, uncommitted_entries(files.log)),
+        log=RaftLog(log.last, uncommitted_entries(files)),
     )
 
 
@@ -187,7 +187,7 @@ def _read_stopped(
 ) -> tuple[MemberState, Fingerprint | None]:
     """A member that does not serve, with every write that it may have acknowledged."""
     files = files_of_member(etcd)
-    member = replace(member, log=read_raft_log(files.log))
+    member = replace(member, log=read_raft_log(files))
     answers = (ask_client_port(other, etcd.credentials, clock) for other in serving if other.url)
     is_overruled = bool(member.log.uncommitted) and is_tail_overruled(member, tuple(filter(None, answers)))
     return read_member(member, files, adopts_log=not is_overruled)
@@ -200,7 +200,7 @@ def read_member(
 
     If it `adopts_log`, the data includes the entries that are not marked as committed.
     """
-    member = replace(member, log=read_raft_log(files.log))
+    member = replace(member, log=read_raft_log(files))
     parts: list[tuple[Fingerprint, DataHash | None]] = []
     for opener in (_whole_directory, _database_alone, _log_alone):
         with suppress(BackstayError, OSError), opener(files, unpacking_for(None, adopts_log=adopts_log)) as store:

@@ -288,7 +288,7 @@ def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hos
         return replace(member, open_break=member.open_break or (cause if cause == diverged.cause else ""))
     if member.is_running and cause in _OF_THE_NETWORK:
         etcd = facts.installation
-        log = read_raft_log(files_of_member(etcd).log) if etcd is not None and etcd.data_dir is not None else member.log
+        log = read_raft_log(files_of_member(etcd)) if etcd is not None and etcd.data_dir is not None else member.log
         return replace(member, keeps_running=True, log=log)
     is_own_fault = cause != NONE and (diagnosis.repair is not None or not needs_other_hosts)
     return replace(member, obstacle=cause if is_own_fault else "")

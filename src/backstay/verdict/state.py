@@ -64,7 +64,7 @@ class RaftLog(NamedTuple):
 
     last: EntryId = NO_ENTRY
     uncommitted: int = 0
-    """How many entries at the end are not marked as committed. etcd writes that mark late, so they may have been acknowledged."""
+    """How many entries at the end are neither marked as committed nor applied. Both come late, so they may be acknowledged."""
     has_its_end: bool = False
     """Whether `last` is proven to be the last entry that etcd wrote. People delete and truncate log files to free space."""
     lacks_preallocation: bool = False

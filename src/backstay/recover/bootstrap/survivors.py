@@ -9,6 +9,7 @@ database is damaged. Earlier releases print none of these.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -17,10 +18,12 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats.wal import SEGMENT_SIZE, parse_segment_name
 from backstay.formats.wal.layout import Metadata
+from backstay.history.fingerprint import raft_index_of
 from backstay.host.control_plane import is_locked
+from backstay.recover.sources.candidate import MemberFiles
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
-from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.store.durable.wal_replay import copied, read_segments
 from backstay.telemetry import Progress
 from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision, hex_id
@@ -198,18 +201,27 @@ def end_of_log(directory: Path) -> LogEnd:
     return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=NO_ENTRY))
 
 
-def read_raft_log(directory: Path) -> RaftLog:
-    """The end of the log in `directory`, as the verdict takes it."""
-    return RaftLog(end_of_log(directory).last, uncommitted_entries(directory))
+def read_raft_log(files: MemberFiles) -> RaftLog:
+    """The end of a member's log, as the verdict takes it."""
+    return RaftLog(end_of_log(files.log).last, uncommitted_entries(files))
 
 
-def uncommitted_entries(directory: Path) -> int:
-    """How many entries at the end of a log are not marked as committed; 0 if that is unknown."""
+def uncommitted_entries(files: MemberFiles) -> int:
+    """How many entries at the end of a member's log are not known to be committed; 0 if the log cannot be read.
+
+    The log gets its mark only with the next write, so a crashed member lacks it even after an idle hour. But etcd applies only
+    committed entries: what is in the database was committed, and no later term can have discarded it.
+    """
     try:
-        log = read_segments(directory, _BEHIND_ALL, newest=copied)
+        log = read_segments(files.log, _BEHIND_ALL, newest=copied)
     except (BackstayError, OSError):
         return 0
-    return max(0, log.last_index - log.hard_state.commit) if log.hard_state is not None else 0
+    if log.hard_state is None or log.last_index <= log.hard_state.commit:
+        return 0
+    committed = log.hard_state.commit
+    with suppress(BackstayError, OSError), open_file(files.database) as store:
+        committed = max(committed, raft_index_of(store))
+    return max(0, log.last_index - committed)
 
 
 def why_log_may_be_cut(directory: Path, *, may_be_restored: bool) -> str:

@@ -151,7 +151,7 @@ def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> So
     if candidate.files is None or not is_own or candidate in comparison.unreadable:
         return source
     reading = comparison.reader.read(candidate)
-    log = RaftLog(last_entry(reading.store, candidate.files), uncommitted_entries(candidate.files.log))
+    log = RaftLog(last_entry(reading.store, candidate.files), uncommitted_entries(candidate.files))
     return replace(source, is_own=True, log=log, is_complete=not reading.why_incomplete)
 
 

@@ -138,7 +138,7 @@ def has_changed(session: Session, request: Request, stamp: DataStamp, was_empty:
 def read_files_of_member(session: Session, request: Request, name: str) -> MemberState:
     """The member with the end of its log and its revision, as its files have them now. Its status is not examined."""
     facts = this_host(session, request).facts()
-    log, revision = read_raft_log(wal_directory_of(facts)), stored(facts.data_directory).revision
+    log, revision = read_raft_log(files_of_member(facts.etcd)), stored(facts.data_directory).revision
     return MemberState(host=name, name=facts.cluster_name, status=Status.STOPPED, log=log, revision=revision)
 
 
