@@ -325,6 +325,25 @@ def test_a_member_that_is_ahead_is_neither_started_nor_joined(hosts: Hosts, ssh:
     assert_serve(hosts, {*FIRST, "only-on-cp3"})
 
 
+def test_an_answer_does_not_cover_a_majority_that_has_gone_back_during_the_question(
+    hosts: Hosts, ssh: OverSsh, tmp_path: Path
+) -> None:
+    hosts.power_cut()
+    disks = copy_disks(tmp_path, hosts["cp1"].data, hosts["cp2"].data)
+    hosts.power_on()
+    write(hosts["cp3"], "only-on-cp3")
+    halt(hosts["cp3"])
+    with ssh.laptop.start("recover") as command:
+        assert any("joins, and copies the data" in line for line in command.stderr)
+        hosts.power_cut()
+        put_back(disks)
+        hosts.power_on("cp1", "cp2")
+        write(hosts["cp1"])
+        _, said = command.communicate("y\n")
+    assert "the data of cp1, cp2 is no longer what the plan has shown" in " ".join(said.split())
+    assert_no_data_was_replaced(hosts)
+
+
 def test_a_break_is_a_choice_until_somebody_accepts_it(hosts: Hosts, ssh: OverSsh) -> None:
     """Many deleted keys are only a suspicion: doctor finds no cause, but whoever asks for a recovery gets the choice."""
     cp1 = OnHost(hosts["cp1"])

@@ -22,7 +22,7 @@ FUNCTIONS = (
     *(lock.lock_host, lock.announce),
     *(inspection.inspect_host, inspection.is_serving, inspection.list_sources),
     *(inspection.read_log_end, inspection.hash_own_member, inspection.ask_members, inspection.find_refusal),
-    *(inspection.has_changed, inspection.read_files_of_member, links.connect_to),
+    *(inspection.has_changed, inspection.has_gone_back, inspection.read_files_of_member, links.connect_to),
     *(preview.preview_bootstrap, preview.preview_host, preview.read_files),
     *(journal.read_progress, journal.store_plan, journal.record_event),
     *(steps.stop_api_server, steps.stand_by, steps.bootstrap, steps.remove_members, steps.join, steps.start_api_server),

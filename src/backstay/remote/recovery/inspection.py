@@ -135,6 +135,13 @@ def has_changed(session: Session, request: Request, stamp: DataStamp, was_empty:
     return has_other_data(this_host(session, request).facts().data_directory, stamp, was_empty=was_empty)
 
 
+def has_gone_back(session: Session, request: Request, stamp: DataStamp, revision: int) -> bool:
+    """Whether a member that served `revision` from the database with this `stamp` has another database now, or older data."""
+    facts = this_host(session, request).facts()
+    own = ask_own_member(facts.etcd, files_of_member(facts.etcd), session.clock)
+    return stamp_of(facts.data_directory) != stamp or 0 < own.revision < revision
+
+
 def read_files_of_member(session: Session, request: Request, name: str) -> MemberState:
     """The member with the end of its log and its revision, as its files have them now. Its status is not examined."""
     facts = this_host(session, request).facts()

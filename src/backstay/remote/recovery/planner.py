@@ -27,7 +27,7 @@ from backstay.recover.sources.inventory import describe
 from backstay.recover.sources.reader import LOCKED
 from backstay.remote.hosts import Hosts
 from backstay.remote.links import find_blocked_links
-from backstay.remote.recovery.inspection import Role, has_changed, is_serving
+from backstay.remote.recovery.inspection import Role, has_changed, has_gone_back, is_serving
 from backstay.remote.recovery.observer import Observation, is_entry_of, observe_members, with_sources
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
 from backstay.remote.recovery.preview import Preview, preview_bootstrap, preview_host, read_files
@@ -97,6 +97,11 @@ class Planner:
         answers = self._hosts.run(
             lambda host: host.call(has_changed, request, seen[host.name].stamp, state.is_empty(seen[host.name].member)),
             replaced,
+        )
+        # The guard has compared the joining members with the data that these served.
+        kept = [part.host for part in plan.doing(Action.KEEP) if part.member]
+        answers |= self._hosts.run(
+            lambda host: host.call(has_gone_back, request, seen[host.name].stamp, seen[host.name].member.revision), kept
         )
         if changed := [name for name, is_changed in answers.items() if is_changed]:
             raise data_has_changed(", ".join(changed))
