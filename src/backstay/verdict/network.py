@@ -22,21 +22,40 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
         clusters = (tuple(other for other in waiting if _list_each_other(member, other)) for member in waiting)
         return next((cluster for cluster in clusters if _would_serve_its_data(state, cluster)), ())
     # If a member with other writes got through, raft would mix both histories. So that is a conflict (row 3).
-    listed = (member for member in waiting if _list_each_other(member, groups[0][0]))
+    listed = [member for member in waiting if _list_each_other(member, groups[0][0])]
+    listed += (member for member in state.members if _is_cut_off_learner(state, member, groups[0][0]))
     cut_off = tuple(member for member in listed if not any(lacks_writes(state, group, member) for group in groups))
     return cut_off or _with_blocked_links(groups)
 
 
 def _runs_with_sound_data(state: ClusterState, member: MemberState) -> bool:
     """Whether `member` runs as a voter, and nothing in its data explains why it does not serve."""
-    if not member.is_running or member.is_learner or member.data in (Data.DAMAGED, Data.NONE):
+    if member.is_learner or not _runs_on_its_data(member):
         return False
-    is_unreachable = any(link.host == member.host for other in state.members for link in other.blocked_links)
-    if member.blocked_links or is_unreachable:
+    if _has_blocked_link(state, member):
         return True
     # No connection has failed, but a network can also lose large packets, or block pods and not their hosts.
     data = state.data_of(member)
     return member.keeps_running and (not state.has_all_sources or (data is not None and data.is_complete))
+
+
+def _is_cut_off_learner(state: ClusterState, member: MemberState, serving: MemberState) -> bool:
+    """Whether `member` is a learner of the cluster of `serving`, and a connection has failed.
+
+    Only that shows the network: a learner does not serve even if it reaches all members.
+    """
+    is_learner = is_listed_by(member, serving) and any(one.id == member.id and one.is_learner for one in serving.lists)
+    return is_learner and _runs_on_its_data(member) and _has_blocked_link(state, member)
+
+
+def _runs_on_its_data(member: MemberState) -> bool:
+    return member.is_running and member.data not in (Data.DAMAGED, Data.NONE)
+
+
+def _has_blocked_link(state: ClusterState, member: MemberState) -> bool:
+    """Whether a connection from `member`, or to it, has failed."""
+    links = (link for other in state.members for link in other.blocked_links)
+    return bool(member.blocked_links) or any(link.host == member.host for link in links)
 
 
 def _would_serve_its_data(state: ClusterState, cluster: Members) -> bool:

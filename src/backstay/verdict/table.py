@@ -57,9 +57,10 @@ NO_REQUEST = Request()
 
 
 def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
-    """What is wrong with the cluster in `state`, and which members must change. The rows are in the table above.
+    """The verdict on the cluster in `state`: what is wrong, and which members must change. It is the first row above that applies.
 
-    The result loses no acknowledged write that the observer has seen, unless `request` names a source that lacks it.
+    If `request` names a source, the verdict after `Finish` and `Repair` is the smallest change that gives all members that data.
+    Otherwise it gives up no acknowledged write that `state` shows: where that cannot be avoided, a person must `Choose`.
     """
     groups = _serving_groups(state)
     if begun := tuple(one for one in state.members if one.unfinished in (Unfinished.RECOVERY, Unfinished.ROLLBACK)):
@@ -157,7 +158,7 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
 
 
 def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Source]:
-    """`best`, and the data of each other group within a serving cluster.
+    """The sources to choose from: `best`, and the data of each other group within a serving cluster.
 
     Members can serve different bytes at the same revision, for example after a fault of memory. No revision says which is right.
     """
@@ -169,7 +170,7 @@ def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Sou
 
 
 def _without_backups(state: ClusterState, conflict: Conflict, members: Members, best: list[Source]) -> Verdict:
-    """Like `_take_best_source`, for an observer that has not read the backups.
+    """The verdict if the right data is in question, for an observer that has not read the backups, such as `doctor`.
 
     It can only name the member with the best log. `recover` compares the sources on that host.
     """
@@ -225,7 +226,7 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
 
 
 def _account_for_members(state: ClusterState, request: Request, verdict: Verdict) -> Verdict:
-    """`verdict`, or `Start` if members must be found before a new cluster is created (row 5).
+    """The verdict `Start` if members must be found before a new cluster is created (row 5); otherwise `verdict`.
 
     A member that runs could continue the old cluster, so it must be found. Silent members count only if no majority was examined:
     then they may have acknowledged writes that nobody else has, and could elect a leader among themselves.

@@ -127,6 +127,7 @@ def is_tail_overruled(other: MemberState, serving: Members) -> bool:
 
 
 def _has_later_term(other: MemberState, serving: Members) -> bool:
+    """Whether the log of `other` ends in a later term than that of the `serving` members."""
     end = _end_of_log(other, serving)
     return end is not None and other.log.last.term > end.term
 
@@ -204,7 +205,7 @@ def with_other_history(state: ClusterState, source: Source) -> Members:
 
 
 def why_loss_unknown(state: ClusterState, source: Source) -> str:
-    """Why other members may have acknowledged writes that `source` lacks; "" if they cannot, so that nothing is lost.
+    """The reason why a recovery from `source` may lose acknowledged writes; "" if it is proven that nothing is lost.
 
     etcd acknowledges a write only when it is in the logs of a majority. So nothing is lost if the logs that were compared overlap
     every majority, none of them goes further than the source, and no other member can still accept writes.

@@ -1,4 +1,4 @@
-"""Cases that the model lacks: compactions, terms, files that cannot be read, and hashes that are missing."""
+"""Cases that the model lacks: compactions, terms, files that cannot be read, missing hashes, and a learner's links."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from backstay.repository.points.source import RecordIndex
 from backstay.verdict import verdicts
 from backstay.verdict.guard import members_to_confirm
 from backstay.verdict.sources import best_sources
-from backstay.verdict.state import ClusterState, EntryId, RaftLog, Source
+from backstay.verdict.state import BlockedLink, ClusterState, EntryId, RaftLog, Source
 from backstay.verdict.table import Request, decide
 from backstay.verdict.writes import why_loss_unknown
 from tests.support.incidents.cluster_model import (
@@ -167,3 +167,11 @@ def test_a_choice_counts_values_and_not_the_revisions_at_which_they_were_written
     ]
     one, other = replace(one, values=array("Q", [1, 2])), replace(other, values=array("Q", [1, 3, 4]))
     assert describe(one, (one, other)).endswith("only here, or with another value: 1")
+
+
+@pytest.mark.parametrize("reads_sources", [False, True])
+@pytest.mark.parametrize(("origin", "target"), [("cp1", "cp3"), ("cp3", "cp1")])
+def test_a_learner_behind_a_firewall_is_not_replaced(origin: str, target: str, reads_sources: bool) -> None:
+    state = seen_by_hosts(World.of((S, S, Condition.LEARNER), Store.FILLED, Backup.NONE), reads_sources=reads_sources)
+    state = with_member(state, origin, blocked_links=(BlockedLink(target, f"http://{target}:2380", "No route"),))
+    assert decide(state) == verdicts.Reconnect((state.member_on("cp3"),))
