@@ -148,7 +148,7 @@ def _as_read(member: MemberState, read: MemberState | None, own: MemberState) ->
     """With what the probe has found. If this host has lost its data, so has a host that began alone at the same time."""
     if read is not None:
         member = replace(member, hash=read.hash, log=read.log, revision=read.revision or member.revision)
-        member = replace(member, open_break=member.open_break or read.open_break)
+        member = replace(member, open_break=member.open_break or read.open_break, blocked_links=read.blocked_links)
     is_new = len(member.lists) == 1 and member.log != RaftLog() and member.log.last.index >= member.revision
     return replace(member, open_break=member.open_break or own.open_break) if is_new else member
 

@@ -22,7 +22,7 @@ from backstay.errors.known_values import known, selecting
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown
 from backstay.verdict import verdicts
-from backstay.verdict.description import describe
+from backstay.verdict.description import describe, describe_links
 from backstay.verdict.table import decide
 
 NONE = "none"
@@ -116,9 +116,10 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
 def _unhealthy_clusters(facts: Facts) -> Iterator[tuple[Finding, Decision]]:
     """A finding and its advice for each etcd of this host whose verdict is not "healthy". Files alone have no verdict."""
     if facts.installation is not None or facts.live is not None:
-        verdict = decide(state_of(facts))
+        verdict = decide(state := state_of(facts))
         if (severity := _severity_of(verdict)) is not None:
-            found = replace(quorum.NOT_HEALTHY.at("the cluster", describe(verdict)), severity=severity)
+            evidence = ": ".join(filter(None, (describe(verdict), describe_links(state.members))))
+            found = replace(quorum.NOT_HEALTHY.at("the cluster", evidence), severity=severity)
             yield found, Decision(advice("{}run doctor on the other hosts", recovery.doctor_first(facts)))
     for other in () if isinstance(facts.other_etcds, Unknown) else facts.other_etcds:
         if _severity_of(other.verdict) is not None:  # it may have been stopped on purpose, so this is only a warning

@@ -69,7 +69,7 @@ def observe_cluster(
             if still_belongs(list(map(name_of, member.lists)), own.name, present, is_alone=is_alone)
         )
     if own.keeps_running:
-        own = replace(own, blocked_links=tuple(_blocked_links(others, etcd)))
+        own = replace(own, blocked_links=tuple(blocked_links_to(others, etcd)))
     return with_data((own, *others), etcd, clock, last_backups)
 
 
@@ -150,8 +150,8 @@ def served_keys(url: str, revision: int, etcd: Installation) -> KeyTable | None:
     return None
 
 
-def _blocked_links(others: Sequence[MemberState], etcd: Installation) -> Iterator[BlockedLink]:
-    """The members that answer at their client port, but not at their peer port."""
+def blocked_links_to(others: Sequence[MemberState], etcd: Installation) -> Iterator[BlockedLink]:
+    """The links from this host to those `others` that answer at their client port, but not at their peer port."""
     running = [member for member in others if member.is_running and member.peer_urls and etcd.uses_host_network]
     attempts = try_ports([url for member in running for url in member.peer_urls], resolves_like_etcd=True)
     for member in running:

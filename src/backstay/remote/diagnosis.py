@@ -253,9 +253,11 @@ def _sentence(verdict: verdicts.Verdict) -> str:
 
 
 def _show_firewall(cut_off: verdicts.Members, state: ClusterState) -> Command:
-    """On the host that the others cannot reach, because a firewall usually filters what comes in."""
+    """On the host with the most failed connections. Of equal ones, on the target: a firewall usually filters what comes in."""
     targets = Counter(link.host for member in state.members for link in member.blocked_links)
-    return on_host(max((member.host for member in cut_off), key=targets.__getitem__), network.show_firewall())
+    failed = targets + Counter({member.host: len(member.blocked_links) for member in state.members})
+    hosts = [*(member.host for member in cut_off), *targets]
+    return on_host(max(hosts, key=lambda host: (failed[host], targets[host])), network.show_firewall())
 
 
 def _with_links(rows: Sequence[HostDiagnosis], hosts: Hosts, data_dir: Path | None) -> list[HostDiagnosis]:

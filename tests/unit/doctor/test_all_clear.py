@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from dataclasses import replace
 from pathlib import Path
 
@@ -9,12 +10,14 @@ import pytest
 
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import Diagnosis, diagnose_with
-from backstay.doctor.facts import Facts, OtherEtcd
+from backstay.doctor.facts import Answer, Facts, OtherEtcd, Peer
+from backstay.doctor.probes.members import compare_data
 from backstay.doctor.subjects import disk
 from backstay.errors.findings import Severity, worst
 from backstay.etcd.messages.results import Member
 from backstay.host.discovery import Discovery, InstallationKind
 from backstay.recover.bootstrap.survivors import parse
+from backstay.runtime.clock import SystemClock
 from backstay.text.values import MemberId
 from backstay.verdict import verdicts
 from tests.support.incidents.doctor_failures import DEAD
@@ -57,6 +60,21 @@ def test_a_voter_without_an_answer_is_named(spoilt: Facts) -> None:
     assert answer.cause != "none"
     assert "cp3" in answer.sentence
     assert worst(answer.findings) >= Severity.WARNING
+
+
+@pytest.mark.parametrize(("listens", "cause"), [(True, "none"), (False, "not-healthy")])
+def test_the_peer_port_of_a_member_that_serves_must_be_reached(listens: bool, cause: str) -> None:
+    """etcd goes on serving behind a firewall that filters one direction, but can no longer send that member a snapshot."""
+    with socket.socket() as port:
+        port.bind(("127.0.0.1", 0))
+        if listens:
+            port.listen()
+        third = replace(THIRD, peer_urls=(f"https://127.0.0.1:{port.getsockname()[1]}",))
+        answer = Answer("cp3", THIRD_URL, True, 1, 5000, 9000, (member(2), third), member_id=third.member_id)
+        etcd = replace(INSTALLATION, manifest=INSTALLATION.found_in)
+        found = listing(third, peers=(Peer("cp3", "10.0.0.3", THIRD_URL, True, answer),), installation=etcd)
+        diagnosis = said(replace(found, compared=compare_data(found, SystemClock())))
+    assert (diagnosis.cause, third.peer_urls[0] in diagnosis.sentence) == (cause, not listens)
 
 
 def test_a_learner_or_a_former_member_is_not_missed() -> None:

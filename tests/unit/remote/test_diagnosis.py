@@ -1,12 +1,37 @@
-"""The row of one host in the answer of `doctor --hosts`."""
+"""The answer of `doctor --hosts`, and the row of one host in it."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+import pytest
+
+from backstay.errors.findings import Severity
+from backstay.errors.suggest import Command
 from backstay.errors.unknown import Unknown
 from backstay.remote import diagnosis
+from backstay.verdict.state import BlockedLink
+from tests.support.incidents.cluster_model import Backup, Condition, Store, World, seen_by_hosts
 from tests.support.incidents.doctor_triggers import facts
 
 
 def test_a_host_whose_checks_did_not_finish_is_not_called_down() -> None:
     blocked = facts(blocked=Unknown("etcd's files", "no answer in time"))
     assert diagnosis._state_of(blocked) == diagnosis.UNKNOWN
+
+
+@pytest.mark.parametrize(
+    "blocked",
+    [{"cp1": ["cp3"], "cp2": ["cp3"]}, {"cp3": ["cp1", "cp2"]}, {"cp1": ["cp3"]}],
+    ids=["nobody reaches it", "it reaches nobody", "one link"],
+)
+def test_the_firewall_is_shown_on_the_host_that_the_failed_connections_share(blocked: dict[str, list[str]]) -> None:
+    world = World.of((Condition.SERVING,) * 3, Store.FILLED, Backup.NONE)
+    rows = []
+    for member in seen_by_hosts(world, reads_sources=False).members:
+        links = tuple(BlockedLink(host, f"http://{host}:2380", "No route") for host in blocked.get(member.host, ()))
+        seen = replace(member, blocked_links=links)
+        rows.append(
+            diagnosis.HostDiagnosis(host=seen.host, cause="none", sentence="", severity=Severity.NOTE, seen=seen)
+        )
+    assert diagnosis.conclude(rows, Command("--hosts cp1,cp2,cp3"), None).next_command.startswith("ssh cp3 ")

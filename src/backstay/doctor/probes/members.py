@@ -33,7 +33,7 @@ from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, urls_of
 from backstay.recover import JoinPlan
 from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, present_store, still_belongs
-from backstay.recover.observation import files_of_member, observe_cluster, read_member, with_data
+from backstay.recover.observation import blocked_links_to, files_of_member, observe_cluster, read_member, with_data
 from backstay.recover.peers import accepts, ask_member, client_hash_at, client_url_of
 from backstay.recover.states import (
     State,
@@ -41,7 +41,7 @@ from backstay.recover.states import (
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import open_file
 from backstay.text.values import MemberId
-from backstay.verdict.membership import name_of
+from backstay.verdict.membership import name_of, serve_together
 from backstay.verdict.state import HERE, ClusterState, DataHash, RaftLog, Source, Status
 from backstay.verdict.table import decide
 
@@ -95,14 +95,20 @@ def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
 
 
 def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
-    """The data of this host's member beside that of the members that serve without it; None if there are no such members."""
+    """The data of this host's member beside that of the members that serve without it, and the links to those that serve with it.
+
+    None if there are no such members, and no link is blocked. etcd goes on serving behind a firewall that filters one direction.
+    """
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None or facts.unreadable:
         return None
     if facts.options is not None:
         etcd = replace(etcd, credentials=facts.options.credentials.with_defaults(etcd.credentials))
-    state = with_data(members_of(facts), etcd, clock, facts.last_backups)
-    return state if state.sources or state.members[0].log != RaftLog() else None
+    own, *others = members_of(facts)
+    together = [other for other in others if own.serves and other.serves and serve_together(own, other)]
+    own = replace(own, blocked_links=tuple(blocked_links_to(together, etcd)))
+    state = with_data((own, *others), etcd, clock, facts.last_backups)
+    return state if state.sources or state.members[0].log != RaftLog() or own.blocked_links else None
 
 
 def decide_on_other_etcds(facts: Facts, clock: Clock) -> tuple[OtherEtcd, ...]:
