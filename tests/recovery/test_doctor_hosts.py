@@ -94,6 +94,18 @@ def test_a_peer_certificate_for_an_old_address_stops_no_host_and_is_signed_again
     assert laptop.run("doctor", *SKIPPED, "--fix", typed="y\n").returncode == WARNED
 
 
+def test_the_advice_of_a_host_works_under_its_sudo(tmp_path: Path) -> None:
+    """RHEL's sudo does not search /usr/local/bin."""
+    with Hosts(tmp_path, peers.newest(), are_apart=True) as hosts:
+        files = {"/etc/sudoers": "Defaults secure_path = /usr/sbin:/usr/bin\n", "/usr/local/bin/backstay": ""}
+        for name, text in files.items():
+            hosts["cp1"].path(name).write_text(text)
+        hosts["cp3"].kubelet.pause()
+        hosts["cp3"].kubelet.kill_all()
+        answer = json.loads(Laptop(tmp_path, "cp1").run("doctor", *SKIPPED, "--quiet", "-o", "json").stdout)
+    assert "sudo /usr/local/bin/backstay doctor" in answer["next_command"]
+
+
 def copy_peer_certificate(source: ControlPlane, target: ControlPlane) -> None:
     for name in ("peer.crt", "peer.key"):
         target.path(f"{PKI}/etcd/{name}").write_bytes(source.path(f"{PKI}/etcd/{name}").read_bytes())

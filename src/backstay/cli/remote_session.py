@@ -7,12 +7,14 @@ import signal
 from functools import partial
 
 from backstay.cli.invocation import Invocation
+from backstay.errors.known_values import Shell, typed_in
 from backstay.remote import deployment, diagnosis, links, lock, repairs
 from backstay.remote.recovery import inspection, journal, preview, steps, tunnels
 from backstay.remote.session import Session, serve
 from backstay.remote.statefulset import selinux, volume
 from backstay.resolve.clusters import host_root
 from backstay.resolve.repositories import SYSTEM_STATE
+from backstay.runtime.sudo_path import programs_hidden_from_sudo
 
 FUNCTIONS = (
     *(diagnosis.examine_host, repairs.plan_repair, repairs.make_repair),
@@ -43,4 +45,5 @@ def serve_session(invocation: Invocation) -> None:
     environment = invocation.environment
     invocation.log.start("a session for --hosts", environment, verbosity=0, as_json=False)
     keep_log = partial(invocation.log.keep, host_root(environment) / SYSTEM_STATE.lstrip("/"))
-    serve(Session(environment, answers, keep_log), FUNCTIONS, calls)
+    with typed_in(Shell(hidden_from_sudo=programs_hidden_from_sudo(str(host_root(environment)).rstrip("/")))):
+        serve(Session(environment, answers, keep_log), FUNCTIONS, calls)
