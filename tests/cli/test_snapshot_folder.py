@@ -255,3 +255,15 @@ def test_doctor_names_the_bad_files(cli: RepositoryCli, inherited: Path) -> None
 def test_a_good_file_gets_one_line_on_a_terminal(cron: Cron) -> None:
     status, said = on_a_terminal("snapshot", "verify", str(cron.save(1)), environment={"NO_COLOR": "1"})
     assert (status, [line.split()[0] for line in said.splitlines() if line.strip()]) == (0, ["GOOD:"])
+
+
+def test_the_advice_of_restore_for_a_file_without_its_hash_works(
+    cli: RepositoryCli, cron: Cron, tmp_path: Path
+) -> None:
+    cron.save(1)
+    bare = cron.save(2)
+    bare.write_bytes(bare.read_bytes()[:-32])
+    for target in (tmp_path / "restored.db", f"{tmp_path}/restored/"):
+        assert cli.run("restore", cron.folder, "--to", target) == 4
+        assert f"`backstay snapshot restore {bare} --skip-hash-check --data-dir NEW`" in cli.err
+    assert cli.run("snapshot", "restore", bare, "--skip-hash-check", "--data-dir", tmp_path / "new") == 0

@@ -10,6 +10,7 @@ from backstay import errors
 from backstay.cli.commands.restore.data_dir import DirectoryOptions
 from backstay.cli.commands.snapshot import restore, save
 from backstay.cli.options.repository import RepositoryCall
+from backstay.errors.suggest import OWN, suggest
 
 
 def restore_file(call: RepositoryCall, target: str, directory: DirectoryOptions, *, needs_repository: bool) -> None:
@@ -35,7 +36,16 @@ def restore_file(call: RepositoryCall, target: str, directory: DirectoryOptions,
     with command.make_context(own.info_name, words, parent=own.parent) as ctx:
         if command is restore.command:
             ctx.params["is_brief"] = not call.reporting.verbose
-        command.invoke(ctx)
+        try:
+            command.invoke(ctx)
+        except errors.TrailerMissing as problem:
+            if not problem.why:  # the usual advice names an option that `restore` does not have
+                way = suggest(OWN, "backstay snapshot restore {} --skip-hash-check --data-dir NEW", call.location)
+                problem.next_step = (
+                    "name another snapshot; or, if this one is a complete copy of `member/snap/db` of a stopped member, run "
+                    f"`{way}`"
+                )
+            raise
 
 
 def _directory_words(target: str, directory: DirectoryOptions) -> list[str]:
