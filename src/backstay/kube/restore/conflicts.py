@@ -8,11 +8,12 @@ from typing import NamedTuple
 from backstay.kube.compare import MISSING, FieldChange, compare_objects
 from backstay.kube.compare.noise import STANDARD
 from backstay.kube.export import ExportContext
+from backstay.kube.export.creators import controller_of
 from backstay.kube.export.drift import drift, written_fields
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.steps import Action
 from backstay.kube.safe_access import mapping, mappings, text
-from backstay.kube.values import Identity, JsonObject
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 UNFINISHED = "backstay-unfinished"
 """The field manager of an object that does not have its status and its former field managers back yet."""
@@ -96,6 +97,32 @@ def has_changed(planned: JsonObject, found: JsonObject) -> bool:
 def is_unfinished(living: JsonObject) -> bool:
     """Whether an earlier run created the object and did not finish it."""
     return any(text(entry, "manager") == UNFINISHED for entry in mappings(living, "metadata", "managedFields"))
+
+
+def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
+    """Whether `living` was created in the place of `stored`, as by an earlier run, and no other controller has adopted it.
+
+    Such an object needs what `stored` has needed, also its owners. Otherwise a repeated command would forget what the first one
+    could not restore, and end with status 0.
+    """
+    before, now = (
+        (text(owner, "kind"), text(owner, "name")) for owner in (controller_of(stored), controller_of(living))
+    )
+    is_adopted = any(now) and now != before
+    return text(living, "metadata", "uid") not in ("", text(stored, "metadata", "uid")) and not is_adopted
+
+
+def has_come_back(needed: KubernetesObject | None, living: JsonObject, context: ExportContext) -> bool:
+    """Whether a needed object may be the work of an earlier run, which has not restored all that this object needs in turn.
+
+    Classes, roles and definitions do not count, because another cluster has its own, with the same content.
+    """
+    if needed is None or needed.json is None or not is_recreation(needed.json, living):
+        return False
+    identity = needed.identity
+    if not identity.namespace and is_of_kubernetes(identity.group) and identity.kind != "Namespace":
+        return False
+    return is_unfinished(living) or judge(identity, needed.json, living, context).action is Action.KEEP
 
 
 def has_lost_aggregation(stored: JsonObject, living: JsonObject) -> bool:

@@ -40,7 +40,9 @@ from backstay.kube.restore.blocked_steps import hold_back_blocked
 from backstay.kube.restore.conflicts import (
     Verdict,
     differences,
+    has_come_back,
     has_lost_aggregation,
+    is_recreation,
     is_unfinished,
     judge,
     without_completions,
@@ -251,7 +253,7 @@ class Planner:
                 self._consider(obj)
 
     def _add_needed(self) -> list[Step]:
-        """Add the objects that others need and the cluster lacks, or has without their old disks. Returns their steps."""
+        """Add the needed objects that the cluster lacks, has without their old disks, or has got back. Returns their steps."""
         known = len(self._steps)
         while self._referred:
             reference, _ = self._referred.popitem()
@@ -261,7 +263,11 @@ class Planner:
                 living = self._living.read(reference)
             except TypeUnavailable:
                 living = None  # its own step finds out later
-            if is_gone(living) or self._storage.may_lack_old_disk(reference, living):
+            if (
+                is_gone(living)
+                or self._storage.may_lack_old_disk(reference, living)
+                or has_come_back(self.stored(reference), living or {}, self.context)
+            ):
                 self._require(reference)
             else:
                 self._refer_to_services(reference.group, living or {})
@@ -360,7 +366,7 @@ class Planner:
             heads = self._objects.heads(Choice(self._objects.find(_CLAIMS), identity.namespace))
             claims = (head.identity for head in heads if is_claim_of_a_replica(identity, stored, head.identity.name))
             self._referred.update(dict.fromkeys(map(Reference.to, claims)))
-        if step.action is not Action.KEEP:
+        if step.action is not Action.KEEP or is_recreation(stored, step.living or {}):
             self._referred.update((owner, None) for _, owner in step.owners)
 
     def _origin(self, obj: KubernetesObject) -> tuple[Left | None, Creator]:
