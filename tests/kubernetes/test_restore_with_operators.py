@@ -169,7 +169,7 @@ def draw_patch(chance: random.Random, case: Case, gone: set[Name], file: Path) -
     name = chance.choice([WEB, CACHE, SETTINGS])
     if name in case.excluded:
         return None
-    expected, patch = case.expected[name], ""
+    expected, patch = copy.deepcopy(case.expected[name]), ""
     if name == WEB:
         expected["spec"]["replicas"] = replicas = 0 if expected["spec"]["replicas"] else 1
         kind, patch = "Deployment", f"- {{op: replace, path: /spec/replicas, value: {replicas}}}"
@@ -181,6 +181,8 @@ def draw_patch(chance: random.Random, case: Case, gone: set[Name], file: Path) -
         kind, patch = "ConfigMap", "metadata: {labels: {legacy: null}}"
     file.write_text(yaml.safe_dump({"patches": [{"target": {"kind": kind, "name": name[2]}, "patch": patch}]}))
     overwrites = chance.random() < 0.5
+    if name in gone or overwrites:  # a patch spares an object that has survived, unless it is named
+        case.expected[name] = expected
     case.words += ["--patch", str(file), *([f"--overwrite={name[0]}/{name[2]}"] if overwrites else [])]
     case.may_fail |= name not in gone and (name == CACHE or not overwrites)
     return name
