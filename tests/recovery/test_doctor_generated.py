@@ -21,7 +21,7 @@ import backstay
 from tests.support.harness.sampling import also_in_integration, few
 from tests.support.hosts.supervised_hosts import Host, Printed
 from tests.support.incidents.followed_advice import DOCTOR, Administrator
-from tests.support.incidents.generated_incidents import Incident, closed_urls, generate, staged
+from tests.support.incidents.generated_incidents import Incident, closed_urls, generate, generate_with, staged
 from tests.support.samples.released_program import ROOT, source_of
 
 RESTORE_BESIDE = Incident("pod", 1, "3.5.35", "restore-beside")
@@ -33,7 +33,9 @@ EVERY_DAY = (
     Incident("pod", 1, "3.5.35", "drill", ("26-log-damaged",), "systemctl-fails"),
     Incident("container", 1, "3.5.35", "defragment", (), "client-port-refused"),
     Incident("pod", 3, "3.6.16", "join", ("24-database-damaged", "28-proxy"), "log-silent"),
+    Incident("unit", 1, "3.5.35", "new", ("40-start-pending",)),
 )
+INCIDENTS = list(dict.fromkeys((*EVERY_DAY, *generate(500), *generate_with("40-start-pending", 8))))
 
 _RELEASED_DOCTOR = """
 import os, sys
@@ -57,7 +59,7 @@ with with_systemd(pathlib.Path(os.environ["BACKSTAY_HOST_ROOT"])):
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("incident", few(list(dict.fromkeys((*EVERY_DAY, *generate(500)))), len(EVERY_DAY)), ids=str)
+@pytest.mark.parametrize("incident", few(INCIDENTS, len(EVERY_DAY)), ids=str)
 def test_following_the_advice_does_no_harm(incident: Incident, tmp_path: Path) -> None:
     with staged(incident, tmp_path) as site:
         Administrator(incident, site).follow()

@@ -451,6 +451,12 @@ class Facts:
         return self.live is not None and self.live.serves
 
     @property
+    def is_start_pending(self) -> bool:
+        """Whether etcd serves, but systemd does not count its unit as started. systemd then ends it at the start timeout."""
+        unit = self.installation.unit if self.installation is not None and self.kind is InstallationKind.SYSTEMD else ""
+        return self.serves and not isinstance(self.units, Unknown) and self.units.get(unit) is UnitState.CHANGING
+
+    @property
     def own_answer(self) -> Answer | None:
         """The answer of this host's member, or of the first endpoint that the user has specified."""
         return self.live.answers[0] if self.live is not None and self.live.answers else None

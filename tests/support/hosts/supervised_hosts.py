@@ -410,9 +410,14 @@ class UnitHost(_ProcessHost):
             return Printed(1, err="Assertion failed on job for etcd.service.\n")
         return self._control_etcd(verb)
 
+    @property
+    def is_start_pending(self) -> bool:
+        """Whether systemd would still wait for etcd to fork, and end it at the start timeout."""
+        return self.process is not None and systemd_unit.read_service(HostFiles(self.root), UNIT).type == "forking"
+
     def _state(self) -> tuple[str, str]:
         if self.process is not None:
-            return "active", "running"
+            return ("activating", "start") if self.is_start_pending else ("active", "running")
         return ("failed", "failed") if self._process is not None and self._process.returncode else ("inactive", "dead")
 
 

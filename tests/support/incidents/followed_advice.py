@@ -19,7 +19,7 @@ from typing import Any
 from backstay.errors.suggest import OWN, READ_ONLY
 from tests.support.commands.command_kinds import kinds_of
 from tests.support.commands.typed_commands import without_note
-from tests.support.hosts.supervised_hosts import Host, Printed
+from tests.support.hosts.supervised_hosts import Host, Printed, UnitHost
 from tests.support.incidents.generated_incidents import Incident, Site, blocked, settle
 
 MOST_STEPS = 4
@@ -169,6 +169,8 @@ class Administrator:
         served = host.served(30.0)
         self._require(served is not None, "doctor finds nothing, but etcd does not serve")
         assert served is not None
+        is_doomed = isinstance(host, UnitHost) and host.is_start_pending and not report["unknown"]
+        self._require(not is_doomed, "doctor finds nothing, but systemd will end etcd")
         best = site.best_copy
         self._require(best <= served, f"doctor finds nothing, but etcd has {len(best & served)} of {len(best)} keys")
         site.change(lambda client: client.kv.put(b"/registry/last", b"last"), host)

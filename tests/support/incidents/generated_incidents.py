@@ -28,6 +28,7 @@ from backstay.text.values import MemberId
 from tests.support.faults.firewall import firewall
 from tests.support.harness import peers
 from tests.support.hosts.kubelet import DATA, MORTAL, PKI, ControlPlane, Ports
+from tests.support.hosts.service_manager import UNIT
 from tests.support.hosts.supervised_hosts import PREFIX, ContainerHost, Host, PodHost, UnitHost
 from tests.support.hosts.three_hosts import lasting_ports
 
@@ -169,6 +170,11 @@ def _add_to_unit(flag: str) -> Callable[[Site], None]:
         site.subject.add_to_command(flag)
 
     return add
+
+
+def _make_unit_wait_for_fork(site: Site) -> None:
+    unit = site.subject.plane.path(UNIT)
+    unit.write_text(f"{unit.read_text()}Type=forking\n")
 
 
 def _run_beside(host: Host, statements: str) -> None:
@@ -361,7 +367,10 @@ FAULTS = {
     "38-learner": Fault(f"{_DATA} members", _add_as_learner, members=(3,)),
     "38-learner-never-starts": Fault(f"{_DATA} members", before=_add_learner_that_never_starts, members=(1,)),
     "39-quota": Fault(f"quota {_DATA}", before=_reach_quota, members=(1,)),
+    "40-start-pending": Fault("unit-type", _make_unit_wait_for_fork, setups=("unit",)),
 }
+_DRAWN_APART = ("40-start-pending",)
+"""`generate` leaves these faults to `generate_with`, so that its own cases stay the same."""
 
 
 # --- Probes that get no answer on the subject ---------------------------------------------------------------------------------
@@ -420,14 +429,22 @@ def is_possible(incident: Incident) -> bool:
 def generate(count: int) -> list[Incident]:
     """Different incidents, always the same ones. A sixth have no fault, and half have a blocked probe."""
     chance, found = random.Random(45), dict[Incident, None]()
+    names = [name for name in FAULTS if name not in _DRAWN_APART]
     while len(found) < count:
-        faults = chance.sample(list(FAULTS), chance.choices((0, 1, 2), (2, 7, 9))[0])
+        faults = chance.sample(names, chance.choices((0, 1, 2), (2, 7, 9))[0])
         probe = chance.choices(("all-answer", *PROBES), (16, 3, 3, 3, 3, 1, 1, 1, 1))[0]
         setup, members, release = chance.choice(list(SETUPS)), chance.choice((1, 3)), chance.choice(RELEASES)
         incident = Incident(setup, members, release, chance.choice(list(HISTORIES)), tuple(sorted(faults)), probe)
         if is_possible(incident):
             found[incident] = None
     return list(found)
+
+
+def generate_with(fault: str, count: int) -> list[Incident]:
+    """Generated incidents that have at most one fault, each with this `fault` too."""
+    simple = (incident for incident in generate(20 * count) if len(incident.faults) < 2)
+    added = (incident._replace(faults=(*incident.faults, fault)) for incident in simple)
+    return list(filter(is_possible, added))[:count]
 
 
 @contextlib.contextmanager

@@ -12,7 +12,7 @@ import trustme
 from backstay.cluster.certificates.inspect import CertificatePaths, read
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes import disks, machine
-from backstay.host import LocalHost
+from backstay.host import LocalHost, UnitState
 from backstay.host.discovery import InstallationKind, discover
 from backstay.host.logs import parse_log
 from backstay.runtime.clock import SystemClock
@@ -131,6 +131,34 @@ def test_the_order_of_systemds_messages_decides(
     lines: tuple[str, ...], code: str, is_found: bool, tmp_path: Path
 ) -> None:
     assert (code in said(logged(tmp_path, *lines)).explains) is is_found
+
+
+@pytest.mark.parametrize(
+    ("kind", "state", "killed", "cause"),
+    [
+        ("forking", UnitState.CHANGING, 0, "settings-wrong"),
+        ("dbus", UnitState.CHANGING, 0, "settings-wrong"),
+        ("notify", UnitState.CHANGING, 1, "ended-from-outside"),
+        ("oneshot", UnitState.CHANGING, 1, "ended-from-outside"),
+        ("notify", UnitState.CHANGING, 0, "none"),
+        ("oneshot", UnitState.CHANGING, 0, "none"),
+        ("forking", UnitState.ACTIVE, 0, "none"),
+        ("notify", UnitState.ACTIVE, 1, "none"),
+    ],
+)
+def test_an_etcd_that_serves_until_the_start_timeout_is_not_healthy(
+    kind: str, state: UnitState, killed: int, cause: str, tmp_path: Path
+) -> None:
+    found = replace(
+        host(tmp_path, unit=UNIT.replace("notify", kind)),
+        live=LIVE,
+        processes=(ETCD,),
+        listeners=FACTS.listeners,
+        stored=None,
+        units={"etcd.service": state},
+        log=log_of("journalctl -u etcd", (), killed),
+    )
+    assert said(found).cause == cause
 
 
 def test_a_message_without_a_flag_leads_to_the_settings(tmp_path: Path) -> None:

@@ -38,6 +38,8 @@ from backstay.telemetry import Progress
 _HASHES = suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster")
 _STATUS = suggest(OWN, "sudo backstay status")
 _FAILED_UNITS = suggest(READ_ONLY, "systemctl list-units --failed")
+_WAITING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
+"""With these values of Type=, systemd waits for a sign before it counts a unit as started."""
 
 _Running: TypeAlias = dict[str, Probe[Any]]
 """Probes that have started, by the name of the fact that each one finds."""
@@ -164,6 +166,8 @@ def _of_host(
             lambda: backups.earlier_history(whole, search.max_key_loss, search.read_released, search.counts_since),
         ),
     }
+    if whole.is_start_pending and (etcd := whole.installation) is not None:
+        running["log"] = probes.start("etcd's log", lambda: read_log(host, etcd), calls_program=True)
     if whole.is_data_unmounted:
         running["is_empty"] = probes.start("the keys in etcd", lambda: backups.is_etcd_empty(whole))
     last = replace(_completed(whole, running), peers=known(peers.result_or_error()))
@@ -196,12 +200,12 @@ def _live(facts: Facts, probes: Probes, clock: Clock) -> LiveFacts | None:
 
 
 def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
-    """The images count also while etcd serves, because the next start needs them."""
+    """Two things count also while etcd serves: the images, which its next start needs, and its unit, which may end it."""
     running: _Running = {}
     if facts.is_pod and facts.discovery is not None:
         manifests = [pod.path for pod in facts.discovery.static_pods if pod.programs & machine.CONTROL_PLANE]
         running["images"] = probes.start("the images", lambda: check_images(host, manifests))
-    if not facts.serves:
+    if not facts.serves or (facts.installation is not None and facts.installation.service_type in _WAITING_TYPES):
         running["units"] = probes.start(
             "the state of the units", lambda: machine.units(facts, host), _FAILED_UNITS, calls_program=True
         )

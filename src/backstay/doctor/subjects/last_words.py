@@ -26,7 +26,8 @@ SETTLED = timedelta(minutes=2)
 FEWEST_REPEATS = 3
 """One or two elections or slow writes are normal after a start."""
 FEWEST_KILLS = 2
-"""If a signal has ended etcd only once, somebody may have stopped it. With a wrong cgroup driver, even once is a problem."""
+"""If a signal has ended etcd only once, somebody may have stopped it. With a wrong cgroup driver, or a start that systemd still
+waits for, even once is a problem."""
 
 LAST_ERROR = declare(
     "etcd-last-error",
@@ -56,11 +57,9 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
     ended = (
         f"a signal has ended etcd {'once' if log.killed == 1 else f'{log.killed} times'} within minutes of its start"
     )
-    is_ended = log.killed >= (1 if facts.has_other_cgroup_driver else FEWEST_KILLS)
+    is_ended = log.killed >= (1 if facts.has_other_cgroup_driver or facts.is_start_pending else FEWEST_KILLS)
     is_cut_off = facts.live is not None and facts.live.cut_off
-    if (
-        facts.serves and not is_cut_off
-    ):  # with a wrong cgroup driver, etcd serves for some minutes before the next signal
+    if facts.serves and not is_cut_off:  # it may serve for some minutes before the next signal
         yield from [kubelet.ENDED_FROM_OUTSIDE.at(log.place, ended)] if is_ended else []
         return
     if (reason := _newest_reason(log, facts)) is not None:

@@ -191,9 +191,14 @@ def processes(facts: Facts) -> Iterator[Finding]:
 
 @check("machine", "program, processor, file descriptors and locks")
 def machine(facts: Facts) -> Iterator[Finding]:
-    """Findings about an etcd that does not serve."""
-    etcd = facts.installation
-    if etcd is None or facts.serves:
+    """Findings about an etcd that does not serve, or that serves only until systemd ends it."""
+    if (etcd := facts.installation) is None:
+        return
+    # Type=oneshot has no start timeout unless the unit sets one, so it need not end an etcd that serves.
+    is_endangered = not facts.serves or (facts.is_start_pending and etcd.service_type != "oneshot")
+    if is_endangered and etcd.service_type in ("forking", "oneshot", "dbus"):
+        yield SERVICE_TYPE_WRONG.at(str(etcd.found_in), f"Type={etcd.service_type}")
+    if facts.serves:
         return
     if etcd.start_problem:
         yield CONTAINER_UNUSABLE.at(f"container {etcd.container}", etcd.start_problem)
@@ -201,8 +206,6 @@ def machine(facts: Facts) -> Iterator[Finding]:
         yield PROGRAM_UNUSABLE.at(str(etcd.program or etcd.found_in), facts.program_problem)
     if facts.machine and facts.machine not in SUPPORTED and "unsupported-arch" not in etcd.flags:
         yield PROCESSOR_UNSUPPORTED.at("this host", f"the processor is of type {facts.machine}")
-    if etcd.service_type in ("forking", "oneshot", "dbus"):
-        yield SERVICE_TYPE_WRONG.at(str(etcd.found_in), f"Type={etcd.service_type}")
     if (limit := etcd.open_files.partition(":")[0]).isdigit() and int(limit) <= FEWEST_FILES:
         yield FEW_FILES.at(str(etcd.found_in), f"LimitNOFILE={etcd.open_files}")
     for holder in (process for process in facts.processes if facts.lock and process.pid == facts.lock.pid):
