@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from backstay.recover.peers import accepts
+from tests.game_day.cluster import retried
 from tests.support.backups.protected_host import ProtectedHost
 from tests.support.harness import peers
 from tests.support.hosts.kubelet import ControlPlane
@@ -54,6 +56,32 @@ def test_silent_hosts_are_gone_only_if_a_person_says_so(hosts: Hosts, laptop: La
     report = laptop.json("recover", "--yes", "--gone", "cp2", "--gone", "cp3")
     assert not report["recovered"]["lost_nothing"], "the lost hosts may have had more"
     assert (hosts.voters(), missing(hosts["cp1"], ledger)) == (["cp1"], set())
+
+
+@pytest.mark.parametrize("name", ["cp3", "cp3-new"], ids=["never started", "renamed"])
+def test_a_listed_host_stands_for_the_member_at_its_address(hosts: Hosts, laptop: Laptop, name: str) -> None:
+    """cp3 is rebuilt, and waits in a cluster of its own. The old cluster lists it without its name, and loses cp2 too."""
+    rebuilt = hosts["cp3"]
+    with writing(hosts) as ledger:
+        pass
+    hosts.same_everywhere()
+    if name == rebuilt.name:
+        with hosts["cp1"].client() as client:
+            (old,) = (member for member in client.cluster.members().members if member.name == name)
+            retried(lambda: client.cluster.remove(old.member_id))
+            halt(rebuilt)
+            retried(lambda: client.cluster.add((rebuilt.peer_url,)))
+    for plane in (rebuilt, hosts["cp2"]):
+        halt(plane)
+    break_database(hosts["cp2"])
+    hosts.wipe("cp3")
+    listed = f"cp1={hosts['cp1'].peer_url},cp2={hosts['cp2'].peer_url},{name}={rebuilt.peer_url}"
+    command = rebuilt.etcd_command("--initial-cluster-token=other", initial_cluster=listed)
+    rebuilt.write_manifest("etcd", [word.replace("--name=cp3", f"--name={name}") for word in command])
+    hosts.power_on("cp2", "cp3")
+    rebuilt.wait_for(lambda: accepts(rebuilt.peer_url), "the rebuilt host does not start")
+    laptop.json("recover", "--yes")
+    assert (hosts.voters(), missing(rebuilt, ledger)) == (["cp1", "cp2", name], set())
 
 
 def test_a_mass_deletion_is_a_choice_and_a_second_administrator_is_refused(hosts: Hosts, laptop: Laptop) -> None:

@@ -93,6 +93,8 @@ class RecoverOptions:
     """The age of the source in a plan for all hosts. It decides about the leases, even if the recovery is resumed days later."""
     is_stopped_first: bool = False
     """For a preview by `recover --hosts`, which stops this host and those in `seen` before it makes the real plan."""
+    accounted_for: tuple[str, ...] = ()
+    """For that preview: `ClusterPlan.accounted_for`, which has the peer URLs of the hosts that will be stopped."""
     former_members: frozenset[str] = frozenset()
     """The names of those `remembered_members` that have left the cluster."""
 
@@ -199,7 +201,8 @@ def gather_facts(
     obstacles = find_obstacles([founder], joining, clock.now())
     found = replace(found, warnings=(*found.warnings, *refuse_unreachable(obstacles, skip=options.skip_preflight)))
     stopping = {other.name for other in options.seen} if options.is_stopped_first else set()
-    staying = tuple(member for member in old.others if member.name not in stopping)
+    stopping |= old.names_at(options.accounted_for)
+    staying = tuple(member for member in old.others if name_of(member) not in stopping)
     return RecoverFacts(
         **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
         choice=choice,

@@ -62,6 +62,10 @@ class OldCluster:
         """The hosts that have to join the new cluster."""
         return (*self.others, *self.unlisted)
 
+    def names_at(self, urls: Collection[str]) -> set[str]:
+        """The names of the other members that have one of these peer URLs."""
+        return {name_of(member) for member in self.others if not set(member.peer_urls).isdisjoint(urls)}
+
 
 @dataclass(frozen=True, slots=True)
 class PresentStore:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from backstay.recover.sources.choice import OtherHostSources
 from backstay.recover.sources.rows import SourceRow
+from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
 from backstay.verdict.source_options import SourceOptions
 
 
@@ -100,5 +101,10 @@ class ClusterPlan:
 
     @property
     def accounted_for(self) -> tuple[str, ...]:
-        """The members that cannot begin another cluster: they are lost, or the command holds the lock of their host."""
-        return (*self.gone, *(host.member for host in self.hosts))
+        """The members that cannot begin another cluster: they are lost, or the command holds the lock of their host.
+
+        A host is given by its member's name and by its peer URLs, because the cluster may list it without that name: it has never
+        started, or was rebuilt under another name. etcd's default URL identifies nobody.
+        """
+        urls = (url for host in self.hosts for url in host.peer_urls if url != DEFAULT_PEER_URLS)
+        return (*self.gone, *(host.member for host in self.hosts), *urls)

@@ -58,7 +58,7 @@ def preview_bootstrap(
         return suggest(OWN, "backstay recover {} {}", Command(selection), choice.on(name))
 
     here = this_host(session, request)
-    asked = bootstrap_options(request, source, seen, is_preview=True)
+    asked = replace(bootstrap_options(request, source, seen, is_preview=True), accounted_for=accounted_for)
     wanted = replace(source_request(here, source, elsewhere), command_for=command_for)
     with here.plan_bootstrap(wanted, asked) as planned:
         refuse_missing_members(planned.facts, accounted_for)
@@ -119,7 +119,7 @@ def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) 
     now = max(facts.now, voter.voted_at + 1)
     members = [voter.name, *(name_of(member) for member in facts.old.others if not member.is_unstarted_learner)]
     votes = [Vote(host=other.name, founder=voter.name, at=now) for other in facts.seen]
-    missing = missing_votes(voter, members, votes, accounted_for, now)
+    missing = missing_votes(voter, members, votes, {*accounted_for, *facts.old.names_at(accounted_for)}, now)
     if voter.founder and voter.founder not in accounted_for:
         missing = (voter.founder,)
     if missing:
