@@ -18,6 +18,7 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyDict, PyList, PyTuple};
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// The server's sockets.
@@ -112,7 +113,11 @@ impl Wire {
 
     /// Starts to serve.
     fn start(&self) -> PyResult<()> {
-        lock(&self.server).start().map_err(PyOSError::new_err)
+        // The thread keeps one thread state of Python. A new one for each call that it answers would cost more than the call.
+        let started = lock(&self.server).start(|work| {
+            Python::try_attach(|py| py.detach(work));
+        });
+        started.map_err(PyOSError::new_err)
     }
 
     /// Accepts no new connections and no new calls.
@@ -122,7 +127,8 @@ impl Wire {
 
     /// Stops everything. Waiting clients get the error that the server has stopped.
     fn finish(&self, py: Python<'_>) {
-        py.detach(|| lock(&self.server).finish());
+        let thread = lock(&self.server).finish();
+        py.detach(|| thread.map(JoinHandle::join));
     }
 
     /// A descriptor that is readable when there are calls to take.
@@ -150,21 +156,29 @@ impl Wire {
         self.shared.inbox.wakeup.clear();
     }
 
-    /// The next list of at most `limit` calls, if one arrives within `patience` seconds. After an empty list,
-    /// `calls_descriptor` signals the next one.
-    fn take<'py>(
-        &self,
-        py: Python<'py>,
-        limit: usize,
-        patience: f64,
-    ) -> PyResult<Bound<'py, PyList>> {
+    /// Returns when a call has arrived, or after `seconds`.
+    fn wait(&self, py: Python<'_>, seconds: f64) {
+        py.detach(|| self.shared.inbox.wait(Duration::from_secs_f64(seconds)));
+    }
+
+    /// Until `reclaim`, the wire's thread calls `answer` whenever a few short calls wait, as long as it returns True.
+    fn lend(&self, answer: Py<PyAny>) {
+        self.shared.inbox.lend(Box::new(move || {
+            let call = |py: Python<'_>| answer.call0(py).and_then(|again| again.extract(py));
+            matches!(Python::try_attach(call), Some(Ok(true)))
+        }));
+    }
+
+    /// Returns when the wire's thread runs no Python, and will not until `lend`.
+    fn reclaim(&self, py: Python<'_>) {
+        py.detach(|| self.shared.inbox.reclaim());
+    }
+
+    /// The next list of at most `limit` calls. After an empty list, `calls_descriptor` signals the next one.
+    fn take<'py>(&self, py: Python<'py>, limit: usize) -> PyResult<Bound<'py, PyList>> {
         let inbox = &self.shared.inbox;
         loop {
-            let mut incoming = inbox.take(limit);
-            if incoming.is_empty() && patience > 0.0 {
-                py.detach(|| inbox.wait(Duration::from_secs_f64(patience.min(1.0))));
-                incoming = inbox.take(limit);
-            }
+            let incoming = inbox.take(limit);
             let is_last = incoming.is_empty();
             let calls = lock(&self.store_thread).take(py, inbox, &self.operations, incoming)?;
             // Otherwise all events were for streams that have ended. An empty list must not be returned then, because the

@@ -17,13 +17,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
 
-/// Passes on every batch that need not wait for the journal any longer, until the server has stopped.
+/// Passes on every batch that need not wait for the journal any longer, until the server has stopped. It also answers
+/// the calls that `inbox` leaves to this thread.
 pub async fn run(shared: &Arc<Shared>, sessions: &Sessions) {
     let delivery = Delivery { shared, sessions };
     let mut held = VecDeque::new();
     let mut has_failed = false;
     while !shared.is_over() {
         shared.outbox.changed().await;
+        shared.inbox.answer_here();
+        shared.inbox.wake_python();
         if !has_failed && shared.outbox.has_failed() {
             has_failed = true;
             shared.notices.tell(Notice::JournalFailed);

@@ -1,4 +1,7 @@
 //! Calls on their way to the store. Python takes everything that arrived since the last time as one list.
+//!
+//! Waking a thread takes longer than a get or a put. So the store's thread lends the store while it waits, and the wire's thread
+//! answers a few short calls itself. `reclaim` returns only when it has done so: one thread at a time uses the store.
 
 use super::calls::{Request, Waiting};
 use super::connection::Connection;
@@ -10,6 +13,9 @@ use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
+
+/// With more calls in progress, it is faster if the two threads work at the same time.
+const FEW_CALLS: usize = 16;
 
 /// An event of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,20 +55,52 @@ pub enum Incoming {
     Stream(Event, Arc<Stream>, Bytes),
 }
 
-#[derive(Debug, Default)]
+impl Incoming {
+    /// Whether it is a call that reads or writes one key. A longer call would hold up the wire's answers to pings.
+    fn is_short(&self) -> bool {
+        match self {
+            Self::Call { request, .. } => match request {
+                Request::Put(_) => true,
+                Request::Range(range) => range.range_end.is_empty(),
+                Request::Raw(..) => false,
+            },
+            _ => false,
+        }
+    }
+}
+
+/// Takes the waiting calls and answers them, in the place of the store's thread. Returns whether it can do so again.
+pub type AnswerCalls = Box<dyn Fn() -> bool + Send>;
+
+/// Which thread may use the store.
+#[derive(Default)]
+enum Loan {
+    /// Only the store's own.
+    #[default]
+    Reclaimed,
+    /// The wire's, through this function.
+    Lent(AnswerCalls),
+    /// The wire's, which runs the function now.
+    InUse,
+    /// The same, but the store's thread waits for the end.
+    Due,
+}
+
+#[derive(Default)]
 struct Queue {
     calls: Vec<Incoming>,
     /// Python found the queue empty and waits.
     is_awaited: bool,
     /// Python waits in `wait`, so the condition variable wakes it, not the descriptor.
     is_in_wait: bool,
+    loan: Loan,
 }
 
 /// The queue, and the size of everything that the store has not answered.
-#[derive(Debug)]
 pub struct Inbox {
     queue: Mutex<Queue>,
     arrived: Condvar,
+    returned: Condvar,
     /// Set when something arrives after Python has found the queue empty.
     pub wakeup: Wakeup,
     calls: AtomicUsize,
@@ -76,11 +114,11 @@ impl Inbox {
     pub fn new(calls: usize, bytes: usize) -> io::Result<Self> {
         Ok(Self {
             queue: Mutex::new(Queue {
-                calls: Vec::new(),
                 is_awaited: true,
-                is_in_wait: false,
+                ..Queue::default()
             }),
             arrived: Condvar::new(),
+            returned: Condvar::new(),
             wakeup: Wakeup::new()?,
             calls: AtomicUsize::new(0),
             bytes: AtomicUsize::new(0),
@@ -109,6 +147,54 @@ impl Inbox {
         self.limits
             .1
             .saturating_sub(self.incomplete.load(Ordering::Relaxed))
+    }
+
+    /// Lets the wire's thread answer short calls, until `reclaim`.
+    pub fn lend(&self, answer: AnswerCalls) {
+        lock(&self.queue).loan = Loan::Lent(answer);
+    }
+
+    /// Returns when the wire's thread no longer uses the store.
+    pub fn reclaim(&self) {
+        let mut queue = lock(&self.queue);
+        if let Loan::InUse = std::mem::take(&mut queue.loan) {
+            queue.loan = Loan::Due;
+            let is_due = |queue: &mut Queue| matches!(queue.loan, Loan::Due);
+            drop(self.returned.wait_while(queue, is_due));
+        }
+    }
+
+    /// Whether `answer_here` would answer the waiting calls.
+    pub fn can_answer_here(&self) -> bool {
+        self.is_for_wire(&lock(&self.queue))
+    }
+
+    fn is_for_wire(&self, queue: &Queue) -> bool {
+        matches!(queue.loan, Loan::Lent(_))
+            && queue.is_awaited
+            && !queue.calls.is_empty()
+            && self.in_flight() <= FEW_CALLS
+            && queue.calls.iter().all(Incoming::is_short)
+    }
+
+    /// Answers the waiting calls on this thread, if they are few and short, and the store is lent. The caller must hold no lock.
+    pub fn answer_here(&self) {
+        let mut queue = lock(&self.queue);
+        if !self.is_for_wire(&queue) {
+            return;
+        }
+        let Loan::Lent(answer) = std::mem::replace(&mut queue.loan, Loan::InUse) else {
+            return;
+        };
+        drop(queue);
+        let can_again = answer();
+        let mut queue = lock(&self.queue);
+        queue.is_awaited = true;
+        match std::mem::take(&mut queue.loan) {
+            Loan::Due => self.returned.notify_one(),
+            _ if can_again => queue.loan = Loan::Lent(answer),
+            _ => {}
+        }
     }
 
     /// Wakes Python if it waits and something has arrived.

@@ -1,4 +1,5 @@
-//! The server's sockets: TLS, HTTP/2 and gRPC on a thread of their own, which never takes Python's lock.
+//! The server's sockets: TLS, HTTP/2 and gRPC on a thread of their own, which takes Python's lock only for a few short
+//! calls (see `inbox`).
 //!
 //! ```text
 //! client --> new_connection --> http2 --> inbox ----------> the store's thread (Python)

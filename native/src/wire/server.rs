@@ -70,8 +70,8 @@ impl Server {
         }
     }
 
-    /// Starts the thread.
-    pub fn start(&mut self) -> io::Result<()> {
+    /// Starts the thread, which passes all its work to `run`.
+    pub fn start(&mut self, run: fn(Box<dyn FnOnce() + Send>)) -> io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
@@ -93,7 +93,8 @@ impl Server {
                 shared.notices.tell(Notice::Ended(why));
             }
         };
-        self.thread = Some(Builder::new().name("wire".into()).spawn(work)?);
+        let thread = Builder::new().name("wire".into());
+        self.thread = Some(thread.spawn(move || run(Box::new(work)))?);
         Ok(())
     }
 
@@ -103,13 +104,11 @@ impl Server {
         self.closing.send_replace(true);
     }
 
-    /// Refuses the calls that still wait, closes all connections, and returns when the thread has ended.
-    pub fn finish(&mut self) {
+    /// Refuses the calls that still wait, and closes all connections. Returns the thread, which then ends.
+    pub fn finish(&mut self) -> Option<JoinHandle<()>> {
         self.refuse_new();
         self.shared.finish();
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        self.thread.take()
     }
 }
 

@@ -205,10 +205,10 @@ class ThreadServing:
             raise self._failures[0]
 
     def _run(self) -> None:
-        import asyncio  # not at the top, because a test that uses only a child process does not need it
+        from backstay.server import event_loop  # not at the top: a test that uses only a child process needs no asyncio
 
         try:
-            asyncio.run(self._serve())
+            event_loop.run(self._serve())
         except BaseException as problem:
             self._failures.append(problem)
         finally:

@@ -15,6 +15,7 @@ import trustme
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.runtime import native as extension
+from backstay.server import event_loop
 from backstay.server.calls.contract import Call, Reply
 from backstay.server.calls.methods import PATHS, Op
 from backstay.server.etcd_version import CLUSTER_VERSION
@@ -42,7 +43,7 @@ def on_a_loop(test: Callable[[], Coroutine[Any, Any, None]]) -> None:
         for _ in range(TURNS_TO_CLOSE):
             await asyncio.sleep(0)  # what was closed last is gone after some turns of the loop
 
-    asyncio.run(whole())
+    event_loop.run(whole())
 
 
 @dataclass

@@ -79,7 +79,11 @@ impl Task<'_> {
     /// Ready when the connection must end: with a code for GOAWAY, or with None if the client is no longer there.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<ErrorCode>> {
         let end = self.turn(cx);
-        self.shared.inbox.wake_python();
+        if self.shared.inbox.can_answer_here() {
+            self.shared.outbox.wake(); // `delivery` answers, after the other connections have added their calls
+        } else {
+            self.shared.inbox.wake_python();
+        }
         let requests = std::mem::take(&mut lock(self.session).http_requests);
         for mut request in requests {
             if request.is_cancelled() {

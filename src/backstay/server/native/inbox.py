@@ -9,15 +9,16 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Executor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from time import perf_counter
 from typing import TYPE_CHECKING
 
 from backstay.errors import BackstayError
-from backstay.server.calls.contract import CallId, Conn, Handler, Journal, Peer, Reply, Status, StreamId
+from backstay.server.calls.contract import Call, CallId, Conn, Handler, Journal, Peer, Reply, Status, StreamId
 from backstay.server.calls.inbox import LIST_LIMIT, Inbox
 from backstay.server.calls.status_codes import OK, UNKNOWN, status_of
+from backstay.server.event_loop import ServerLoop
 from backstay.store.request_errors import Refused
 
 if TYPE_CHECKING:
@@ -51,6 +52,8 @@ class WireInbox(Inbox):
         self._gate = gate
         self._is_opened_here = journal.gate is None
         """Whether this object must update the gate, because the journal runs in Python."""
+        self._wire_failure: Exception | None = None
+        """What the handler has raised on the wire's thread. No call may be handled after it."""
         self.producer = StreamProducer(wire, self._workers)
         """Makes the messages of long streams."""
 
@@ -58,6 +61,8 @@ class WireInbox(Inbox):
         super().start()
         assert self._loop is not None
         self._loop.add_reader(self._wire.calls_descriptor, self._woken)
+        if isinstance(self._loop, ServerLoop):
+            self._loop.set_while_idle(self._lending)
 
     def end_streams(self) -> None:
         self._wire.end_streams()
@@ -66,6 +71,8 @@ class WireInbox(Inbox):
     def close(self) -> None:
         if self._loop is not None:
             self._loop.remove_reader(self._wire.calls_descriptor)
+        if isinstance(self._loop, ServerLoop):
+            self._loop.set_while_idle()
         super().close()
 
     # --- for the handler ---
@@ -129,22 +136,56 @@ class WireInbox(Inbox):
     def _work(self) -> None:
         super()._work()
         until = perf_counter() + TURN_SECONDS
-        calls = self._wire.take(FIRST_BATCH, 0.0)
+        calls = self._wire.take(FIRST_BATCH)
         while calls:
-            replies, entries = self._handler(calls)
-            self._wire.reply(replies)
-            if entries:
-                self._write(entries)
-            self._flush()
+            self._answer_all(calls)
             if perf_counter() > until:
                 self._send_events()
                 self._schedule()
                 return
             # Calls that are already waiting come first. Their events then go into the same messages.
-            if not (calls := self._wire.take(LIST_LIMIT, 0.0)):
+            if not (calls := self._wire.take(LIST_LIMIT)):
                 self._send_events()
-                calls = self._wire.take(FIRST_BATCH, WAIT_SECONDS)
+                with self._lending():
+                    self._wire.wait(WAIT_SECONDS)
+                self._raise_wire_failure()
+                calls = self._wire.take(FIRST_BATCH)
         # The wire wakes the event loop when the next batch arrives.
+
+    @contextmanager
+    def _lending(self) -> Iterator[None]:
+        """Let the wire's thread answer a few gets and puts, while this thread waits. That saves waking a thread twice."""
+        # A put may have events for a client of HTTP/1.1, and only the event loop's thread may pass those on.
+        if not self._open and self.failure is None and self._wire_failure is None:
+            self._wire.lend(self._answer_on_wire)
+        try:
+            yield
+        finally:
+            self._wire.reclaim()
+
+    def _answer_on_wire(self) -> bool:
+        """Answer the waiting calls, on the wire's thread. Returns whether the store still works."""
+        try:
+            self._answer_all(self._wire.take(LIST_LIMIT))
+            self._send_events()
+        except Exception as problem:
+            self._wire_failure = problem
+            self.post(lambda: None)  # the next work of the store's thread stops the server
+        return self._wire_failure is None
+
+    def _guarded(self, work: Callable[[], None]) -> None:
+        super()._guarded(work if self._wire_failure is None else self._raise_wire_failure)
+
+    def _raise_wire_failure(self) -> None:
+        if self._wire_failure is not None:
+            raise self._wire_failure
+
+    def _answer_all(self, calls: list[Call]) -> None:
+        replies, entries = self._handler(calls)
+        self._wire.reply(replies)
+        if entries:
+            self._write(entries)
+        self._flush()
 
     def _send_events(self) -> None:
         self._handler.submitted()

@@ -6,7 +6,6 @@ command ends without changes. While the command serves, it writes a log in etcd'
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import logging
 import sys
@@ -170,6 +169,7 @@ def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEnc
         from backstay.cli.commands.serve.log import http2_debugging, logging_to, still
         from backstay.cli.commands.serve.process import prepare_process, serve
         from backstay.resolve.servers import open_server
+        from backstay.server import event_loop
 
         prepare_process()
         settings = resolved.settings
@@ -189,7 +189,7 @@ def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEnc
                 gc.freeze()
                 gc.enable()
                 reload_keys = partial(encryption.change_keys, opened) if encryption else None
-                asyncio.run(serve(opened, environment, reload_keys))
+                event_loop.run(serve(opened, environment, reload_keys))
             finally:
                 opened.close()
     finally:
