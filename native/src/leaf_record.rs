@@ -75,7 +75,7 @@ impl<'a> Leaf<'a> {
 }
 
 /// Parses a value. None if it has unknown fields, or if they are not in etcd's order.
-fn read(value: &[u8]) -> Option<KeyValue<'_>> {
+pub(crate) fn read(value: &[u8]) -> Option<KeyValue<'_>> {
     let (mut item, mut newest) = (KeyValue::default(), 0);
     let mut fields = Fields::of(value);
     while let Some((number, field)) = fields.next_field().ok()? {

@@ -11,6 +11,7 @@ mod fuzz;
 pub mod inspection;
 pub mod journal;
 pub mod key_value;
+pub mod key_versions;
 pub mod kubernetes;
 pub mod kubernetes_update;
 pub mod leaf_heads;

@@ -13,6 +13,7 @@ from backstay.runtime import native
 from backstay.store.base import Base
 from backstay.store.key_index import KeyIndex, pack, unpack
 from backstay.store.record_leaves import ROWS_AT_HAND, Row, write_records
+from backstay.store.state import without_value
 from backstay.text.values import Revision
 from tests.unit.formats.databases import build_records
 
@@ -80,6 +81,33 @@ def test_both_find_the_same_records(seed: int, monkeypatch: pytest.MonkeyPatch) 
     natively = found()
     monkeypatch.setattr(native, "absent", "a test turned it off")
     assert found() == natively
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_the_table_of_versions_gives_the_rows_that_the_records_give(seed: int) -> None:
+    chance = random.Random(seed)
+    made = [
+        (packed, item._replace(create_revision=item.mod_revision, version=1) if chance.random() < 0.5 else item)
+        for packed, item in rows(chance)
+    ]
+    made.append(
+        (pack(RevisionKey(1 << 41, 0)), KeyValue(b"large", 5, 1 << 41, 9, bytes(5_000)))
+    )  # so the bucket has pages
+    base = Base(open_database(build_records([Record(unpack(packed), item) for packed, item in made])))
+    base.load_versions()
+    puts = {packed: item for packed, item in made if not packed & 1}
+    newer = {packed: item._replace(version=77) for packed, item in puts.items() if chance.random() < 0.3}
+
+    assert base.versions is not None
+    encoded = base.versions.encode([item.key for item in puts.values()], list(puts), newer)
+    assert encoded == encode_rows(map(without_value, (puts | newer).values()))
+
+
+def test_there_is_no_table_of_versions_if_a_record_names_another_revision_than_its_own() -> None:
+    odd = Record(RevisionKey(5, 0), KeyValue(b"k", 4, 4, 1, bytes(5_000)))
+    base = Base(open_database(build_records([odd])))
+    base.load_versions()
+    assert base.versions is None
 
 
 def test_both_find_the_same_revisions(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,6 +14,7 @@ mod events;
 mod heads;
 mod inspection;
 pub mod journal;
+mod key_versions;
 mod kubernetes_update;
 mod leaves;
 mod mmap_guard;
@@ -52,6 +53,8 @@ mod _native {
     use super::inspection::StorePass;
     #[pymodule_export]
     use super::journal::{Gate, LogWriter};
+    #[pymodule_export]
+    use super::key_versions::KeyVersions;
     #[pymodule_export]
     use super::kubernetes_update::recognise_update;
     #[pymodule_export]

@@ -87,6 +87,16 @@ class Base:
             return None
         return self._lookup.encode(packed, newer, keys_only=keys_only, ciphers=ciphers)
 
+    def load_versions(self) -> None:
+        """Keep `create_revision` and `version` in memory, as etcd does, so that a list without values need not read the file."""
+        if self._lookup is not None:
+            self._lookup.load_versions()
+
+    @property
+    def versions(self) -> native.extension.KeyVersions | None:
+        """What `load_versions` has kept, if anything."""
+        return self._lookup.versions if self._lookup is not None else None
+
     def _missing(self, main: int) -> NoReturn:
         raise FormatError(f"the record at revision {main} is missing from bucket `key`", offset=0)
 

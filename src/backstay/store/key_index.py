@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
-from itertools import chain, islice
+from itertools import chain, filterfalse, islice
 
 from backstay.errors import FormatError
 from backstay.formats.mvcc import KeyValue, RevisionKey
@@ -150,11 +150,11 @@ class KeyIndex:
     def live_keys(self, start: bytes, end: bytes | None, at: Revision | None = None) -> Iterator[bytes]:
         """Keys in [start, end) that exist now or at revision `at`, in order."""
         keys = self.keys(start, end)
-        if at is not None:
+        if at is not None and not self._lives.are_same_since((at + 1) << MAIN_SHIFT, start, end):
             batches = iter(lambda: list(islice(keys, _KEYS_AT_ONCE)), [])
             return chain.from_iterable(self._alive_at(batch, at) for batch in batches)
         dead = self._lives.dead
-        return (key for key in keys if key not in dead) if dead else keys
+        return filterfalse(dead.__contains__, keys) if dead else keys
 
     def count(self, start: bytes, end: bytes | None, at: Revision | None = None) -> int:
         """How many keys `live_keys` returns."""
@@ -289,6 +289,7 @@ def unpack(packed: int) -> RevisionKey:
 
 MOST_CHANGES = 100_000
 """How many creations and deletions to remember. Each takes 16 bytes, because the index already has the keys and revisions."""
+_QUICK_CHANGES = 128
 
 
 class KeyLives:
@@ -346,6 +347,13 @@ class KeyLives:
     def remembers(self, packed: int) -> bool:
         """Whether all changes since this revision are known."""
         return packed > self._complete_after
+
+    def are_same_since(self, packed: int, start: bytes, end: bytes | None) -> bool:
+        """Whether a quick look shows that no key in [start, end) was created or deleted since a revision."""
+        first = bisect_left(self._revisions, packed)
+        if not self.remembers(packed) or len(self._revisions) - first > _QUICK_CHANGES:
+            return False
+        return not any(start <= key and (end is None or key < end) for key in self._keys[first:])
 
     def gained_since(self, packed: int, start: bytes, end: bytes | None) -> int | None:
         """Creations minus deletions in [start, end) since a revision; None if changes since then were forgotten."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import heapq
 import sys
 from collections.abc import Callable, Generator, Iterator
-from itertools import chain, islice
+from itertools import chain, compress, islice
 from operator import itemgetter
 from typing import NamedTuple, TypeVar
 
@@ -18,6 +18,7 @@ from backstay.formats import requests
 from backstay.formats.mvcc import KeyValue, encode_key_value, encode_rows
 from backstay.formats.protowire import bytes_field
 from backstay.formats.requests import SortOrder, SortTarget
+from backstay.store.key_index import MAIN_SHIFT
 from backstay.store.key_ranges import KeyRange, key_range
 from backstay.store.range_request import SORT_KEYS, has_filters, is_in_key_order, passes_filters, stops_at_limit
 from backstay.store.read_view import ReadView, UnreadRows
@@ -129,7 +130,10 @@ def _rank(view: ReadView, request: requests.Range, keys: list[bytes]) -> list[_R
     """Those of `keys` that pass the filters, with their ranks. Records are read only if the index does not know enough."""
     target = request.sort_target
     if target in (SortTarget.KEY, SortTarget.MOD) and not (request.min_create_revision or request.max_create_revision):
-        revisions = view.mod_revisions(keys)
+        packed = view.packed_revisions(keys)
+        if target == SortTarget.MOD and 0 < request.limit < len(keys) and not has_filters(request):
+            keys, packed = _contenders(keys, packed, request)
+        revisions = [each >> MAIN_SHIFT for each in packed]
         if not has_filters(request):
             return list(zip(keys if target == SortTarget.KEY else revisions, keys, strict=True))
         items = [KeyValue(key, mod_revision=revision) for key, revision in zip(keys, revisions, strict=True)]
@@ -140,6 +144,18 @@ def _rank(view: ReadView, request: requests.Range, keys: list[bytes]) -> list[_R
     if target == SortTarget.VALUE:
         items = view.state.opened_all(items)
     return [(SORT_KEYS[target](item), item.key) for item in items]
+
+
+def _contenders(keys: list[bytes], packed: list[int], request: requests.Range) -> tuple[list[bytes], list[int]]:
+    """The keys and revisions that can be among the first `limit` + 1 of a range that is sorted by revision.
+
+    The keys of one transaction have the same rank, so they stay or go together.
+    """
+    descends = request.sort_order == SortOrder.DESCEND
+    last = sorted(packed, reverse=descends)[request.limit] >> MAIN_SHIFT
+    is_within = (last << MAIN_SHIFT).__le__ if descends else ((last + 1) << MAIN_SHIFT).__gt__
+    chosen = list(map(is_within, packed))
+    return list(compress(keys, chosen)), list(compress(packed, chosen))
 
 
 def _encode(view: ReadView, request: requests.Range, keys: list[bytes]) -> bytes:

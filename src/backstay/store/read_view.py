@@ -37,11 +37,11 @@ class ReadView:
             return self.state.read_all(keys, self._at)
         return [item for key in keys if (item := self._writes.get(key) or self.state.read(key, self._at))]
 
-    def mod_revisions(self, keys: list[bytes]) -> list[int]:
-        """The revisions of existing keys, if possible without reading their records."""
+    def packed_revisions(self, keys: list[bytes]) -> list[int]:
+        """The packed revisions of existing keys, if possible without reading their records. Sub revisions may be missing."""
         if self._are_older(keys):
-            return [packed >> MAIN_SHIFT for packed in self.state.index.newest_of(keys, self._at)]
-        return [item.mod_revision for item in self.read_all(keys)]
+            return self.state.index.newest_of(keys, self._at)
+        return [item.mod_revision << MAIN_SHIFT for item in self.read_all(keys)]
 
     def encode_all(self, keys: list[bytes], *, keys_only: bool) -> bytes:
         """See `StoreState.encode_all`."""

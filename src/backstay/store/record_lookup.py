@@ -39,15 +39,28 @@ class RecordLookup:
         self._starts = array("Q")
         self.pages = array("Q")
         """The leaves, in order; empty for a small bucket, which bbolt stores inside its parent's page."""
+        self.versions: native.extension.KeyVersions | None = None
+        """The versions of all records, after `load_versions`. It stays None without the extension, and for unusual pages."""
+        self._earlier_versions: tuple[native.extension.KeyVersions | None, int] = (None, 0)
+        """The table of `before`, and the number of its leaves."""
         leaves: Iterable[PagePlace] = records.leaf_pages()
         if before is not None and before.pages:
             self._starts, self.pages, leaves = before._starts[:], before.pages[:], new
+            if before.versions is not None:
+                self._earlier_versions = before.versions, len(before.pages)
         for least, number in leaves:
             if self.pages and (len(least) < KEY_SIZE or int.from_bytes(least[:8]) < self._starts[-1]):
                 raise FormatError("the pages of bucket `key` are not in order", offset=number * self._page_size)
             self._starts.append(int.from_bytes(least[:8]) if self.pages else 0)
             self.pages.append(number)
         self._find = native.extension.find_record if native.absent is None and self.pages else None
+
+    def load_versions(self) -> None:
+        """Fill `versions`, from those leaves that `before` has not read."""
+        if self._find is not None:
+            earlier, count = self._earlier_versions
+            table, new = earlier or native.extension.KeyVersions(), self.pages[count:]
+            self.versions = table.extended(self._buffer, self._page_size, new) if new else table
 
     def item(self, main: int, sub: int) -> KeyValue | None:
         """The record of a put; None if it does not exist. Raises `FormatError`."""

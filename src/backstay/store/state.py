@@ -197,13 +197,18 @@ class StoreState:
 
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
         """The same as `read` for many keys, in order, without those that do not exist."""
-        newest = [packed for packed in self.index.newest_of(keys, at) if not packed & 1]
-        found = list(map(self._recent.get, newest))
-        older = iter(self.base.records([packed for packed, item in zip(newest, found, strict=True) if item is None]))
+        return self.puts([packed for packed in self.index.newest_of(keys, at) if not packed & 1])
+
+    def puts(self, revisions: list[int]) -> list[KeyValue]:
+        """The puts at these packed revisions, which the store must have. Raises `FormatError` if the base is damaged."""
+        found = list(map(self._recent.get, revisions))
+        older = iter(self.base.records([packed for packed, item in zip(revisions, found, strict=True) if item is None]))
         return [item if item is not None else next(older) for item in found]
 
     def encode_all(self, keys: Sequence[bytes], at: Revision | None = None, *, keys_only: bool = False) -> bytes:
         """The same as `read_all`, encoded as rows of the answer to a range, with opened values. All `keys` must exist."""
+        if keys_only and (versions := self.base.versions) is not None:
+            return versions.encode(keys, self.index.newest_of(keys, at), self._recent)
         ciphers = self.sealing.native_ciphers if self.sealing is not None and not keys_only else ()
         if ciphers is not None:
             packed = self.index.newest_of(keys, at)
@@ -262,11 +267,6 @@ class StoreState:
         self._base_revision = revision
         self.base = base
         return held
-
-    def record(self, revision: RevisionKey) -> KeyValue:
-        """The record at `revision`, which must be in the index. Raises `FormatError` if the base is damaged."""
-        recent = self._recent.get(pack(revision))
-        return recent if recent is not None else self.base.record(revision.main, revision.sub)
 
     def put_plain(self, key: bytes, value: bytes) -> KeyValue:
         """Put a key without lease and options, faster than `WriteBatch.put`. The key must not be attached to a lease."""

@@ -270,7 +270,7 @@ class Watching:
             client = self._of_watched.get(watcher.stream)
             if client is None:
                 if (sink := self._sinks.get(watcher.stream)) is not None:
-                    sink(WatchBatch(batch.revision, tuple(unread.read())))
+                    sink(WatchBatch(batch.revision, unread.read()))
             elif watcher.stream.is_stalled:
                 self._fall_behind(watcher, batch, late)
             else:

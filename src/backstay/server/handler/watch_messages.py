@@ -6,7 +6,7 @@ EVENT      [08 01: deletion]  12 KEYVALUE  [1a KEYVALUE: previous]
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
 from backstay.formats import mvcc
 from backstay.formats.protowire import bytes_field, int_field, varint
@@ -64,11 +64,11 @@ class WatchMessages:
                 continue
             if watcher.spec.fragment:
                 fragments = self._fragments(watcher, revision)
-                yield from encode_in_slices(unread.read(), fragments.add)
+                yield from _encode_unread(unread, fragments.add)
                 messages[watcher] = fragments.messages
                 continue
             if not events:
-                events = yield from encode_in_slices(unread.read(), lambda some: encode_events(tuple(some)))
+                events = yield from _encode_unread(unread, encode_events)
             messages[watcher] = [[self._start(watcher.watch_id, revision), *events]]
         return messages
 
@@ -116,6 +116,12 @@ class _Fragments:
             self._size += size
         self.messages[-1].append(whole[begin:])
         return whole
+
+
+def _encode_unread(
+    unread: UnreadEvents, encode: Callable[[tuple[WatchEvent, ...]], bytes]
+) -> Generator[None, None, list[bytes]]:
+    return encode_in_slices(iter(unread.records), lambda some: encode(unread.events_of(some)))
 
 
 def watch_id_field(watch_id: int) -> bytes:

@@ -174,6 +174,7 @@ def run_checkpoint(store: DurableStore, plan: CheckpointPlan, *, build: Builder 
         _shorten_log(store, plan, snap)
         database = open_base(snap / DATABASE)
         base = Base(database)
+        base.load_versions()
         release_pages(database.buffer)
         return BuiltBase(database, base)
 

@@ -19,7 +19,7 @@ from backstay.store.base import Base
 from backstay.store.durable.base_extension import Addition
 from backstay.store.durable.open import DurableStore
 from backstay.store.durable.paced_writes import PacedWriter
-from backstay.store.durable.wal_replay import open_base
+from backstay.store.durable.wal_replay import open_base, release_pages
 
 
 class BuiltBase(NamedTuple):
@@ -49,4 +49,7 @@ def grow_base(store: DurableStore, addition: Addition) -> BuiltBase:
     finally:
         os.close(descriptor)
     grown = open_base(path)
-    return BuiltBase(grown, Base(grown, store.state.base, extension.leaves), extension.passing_pages * grown.page_size)
+    base = Base(grown, store.state.base, extension.leaves)
+    base.load_versions()
+    release_pages(grown.buffer)
+    return BuiltBase(grown, base, extension.passing_pages * grown.page_size)

@@ -213,6 +213,7 @@ def _without_version_gaps(
     state.index.compact(stored_compact_revision(database))  # the index must not name records that the new file lacks
     mended = open_base(path)
     state.base = Base(mended)
+    state.base.load_versions()
     unmap(database.buffer)
     return mended, []
 
@@ -238,6 +239,7 @@ def _read(directory: Path, opened: contextlib.ExitStack) -> tuple[Database, Stor
     if log.entries and (why := why_foreign(state, log)):
         with known(directory=str(directory)):
             raise _mismatch(directory, why, advice(NEXT_STEP_IF_FOREIGN))
+    state.base.load_versions()
     release_pages(database.buffer)
     replay(state, log.entries, wal_dir)
     return database, state, log

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from backstay.formats.mvcc import KeyValue
 from backstay.store.key_ranges import KeyRange, key_range
@@ -47,10 +47,17 @@ class WatchEvent(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class UnreadEvents:
-    """Many events, from the revision `first` on. Call `read` before the next compaction that reaches `first`."""
+    """Many events, from the revision `first` on. Read them before the next compaction that reaches `first`."""
 
     first: int
-    read: Callable[[], Iterator[WatchEvent]]
+    records: Sequence[Any]
+    """One item for each event."""
+    events_of: Callable[[Sequence[Any]], tuple[WatchEvent, ...]]
+    """Makes the events of some of the `records`."""
+
+    def read(self) -> tuple[WatchEvent, ...]:
+        """All events at once."""
+        return self.events_of(self.records)
 
 
 class WatchBatch(NamedTuple):

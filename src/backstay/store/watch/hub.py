@@ -201,7 +201,7 @@ class WatchHub:
                 continue
             for watcher in watchers:
                 watcher.last_event = self._count
-            unread = UnreadEvents(first=main, read=partial(self._events, chosen, spec))
+            unread = UnreadEvents(main, chosen, partial(self._events, spec=spec))
             self._ready.append((watchers, WatchBatch(main, unread=unread)))
 
     def _start_future(self, main: int) -> None:
@@ -323,13 +323,11 @@ class WatchHub:
             return ()
         self._count += 1
         watcher.last_event = self._count
-        unread = UnreadEvents(
-            first=rows[0][0] >> MAIN_SHIFT, read=lambda: self._events(self._records(rows), watcher.spec)
-        )
+        unread = UnreadEvents(rows[0][0] >> MAIN_SHIFT, rows, partial(self._past_events, spec=watcher.spec))
         # A change of keys replaces the sealed values, and one batch must not mix them.
         if len(rows) > MANY_EVENTS and not (watcher.spec.sealed and self._state.sealing is not None):
             return [((watcher,), WatchBatch(current, unread=unread))]
-        return [((watcher,), WatchBatch(current, tuple(unread.read())))]
+        return [((watcher,), WatchBatch(current, unread.read()))]
 
     def _take_backlog(self, watcher: Watcher) -> list[tuple[int, bytes]]:
         """Remove the next revisions from the backlog; returns those of their records that the watcher wants."""
@@ -346,13 +344,19 @@ class WatchHub:
             revisions += len(rows) > before
         return rows
 
-    def _records(self, rows: list[tuple[int, bytes]]) -> Iterator[tuple[RevisionKey, KeyValue]]:
-        for packed, key in rows:
-            revision = unpack(packed)
-            yield revision, KeyValue(key) if revision.tombstone else self._state.record(revision)
+    def _past_events(self, rows: Sequence[tuple[int, bytes]], spec: WatchSpec) -> tuple[WatchEvent, ...]:
+        """The events of (packed revision, key) rows of history. The extension reads all their puts in one call."""
+        puts = self._state.puts([packed for packed, _ in rows if not packed & 1])
+        if len(puts) == len(rows) and not spec.previous and self._state.sealing is None:  # nothing to add or to decrypt
+            return tuple([_new_event(WatchEvent, (False, item, None)) for item in puts])
+        next_put = iter(puts).__next__
+        return self._events(
+            [(unpack(packed), KeyValue(key) if packed & 1 else next_put()) for packed, key in rows], spec
+        )
 
-    def _events(self, records: Iterable[tuple[RevisionKey, KeyValue]], spec: WatchSpec) -> Iterator[WatchEvent]:
-        return (self._event(revision, item, previous=spec.previous, sealed=spec.sealed) for revision, item in records)
+    def _events(self, records: Sequence[tuple[RevisionKey, KeyValue]], spec: WatchSpec) -> tuple[WatchEvent, ...]:
+        previous, sealed = spec.previous, spec.sealed
+        return tuple([self._event(revision, item, previous=previous, sealed=sealed) for revision, item in records])
 
     def _event(self, revision: RevisionKey, item: KeyValue, *, previous: bool, sealed: bool = False) -> WatchEvent:
         main = revision.main

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import random
 import subprocess
 import threading
 from pathlib import Path
@@ -13,11 +14,15 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats import bbolt, requests, schema
+from backstay.formats.mvcc import encode_rows
 from backstay.formats.raft_snapshot import parse_name
+from backstay.runtime import native
 from backstay.store.durable import checkpoint, open_store, snapshot_file
 from backstay.store.durable.checkpoint import ChildBuilder
 from backstay.store.durable.disk import LocalStoreDisk
 from backstay.store.durable.wal_replay import map_file, unmap
+from backstay.store.key_ranges import KeyRange
+from backstay.store.state import without_value
 from tests.support.samples import golden
 from tests.support.server.durable_stores import SMALL, do, keys_of, put
 
@@ -51,6 +56,30 @@ def test_compacted_records_are_absent_from_the_new_base(tmp_path: Path) -> None:
     assert records is not None
     assert [key[7] for key, _ in records.items()] == [12, 13]
     assert keys_of(store) == {"other": "x"}
+    store.close()
+
+
+def test_a_list_without_values_has_the_versions_of_the_records_after_each_kind_of_checkpoint(tmp_path: Path) -> None:
+    store, draw = open_store(tmp_path / "data"), random.Random(0)
+    for step in ("grows", "grows", "rewrites", "grows", "starts", "grows"):
+        for _ in range(200):
+            key = f"key-{draw.randrange(150)}"
+            if draw.random() < 0.2:
+                do(store, requests.DeleteRange(key=key.encode()))
+            else:
+                put(store, key, "v" * 99)
+        do(store, requests.Compaction(revision=store.state.revision - 50))
+        if step == "starts":
+            store.close()
+            store = open_store(tmp_path / "data")
+        else:
+            checkpoint(store, grows=step == "grows")
+        state = store.state
+        assert state.base.versions is not None or native.absent
+        for at in (state.revision, state.compact_revision):
+            keys = list(state.keys(KeyRange(b"", None), at))
+            rows = encode_rows(map(without_value, state.read_all(keys, at)))
+            assert state.encode_all(keys, at, keys_only=True) == rows
     store.close()
 
 

@@ -1,0 +1,70 @@
+//! Python bindings for `key_versions`.
+
+use super::buffers::{bytes_of, content_of, copied};
+use super::replies::read_pair;
+use super::tables::records;
+use crate::key_value::KeyValue;
+use crate::key_versions;
+use crate::packed_revision::unpack;
+use crate::wire::ROW;
+use pyo3::buffer::PyBuffer;
+use pyo3::prelude::*;
+use pyo3::types::{PyBytes, PyDict, PyInt};
+
+/// The `create_revision` and `version` of the records of one file. It never changes.
+#[pyclass(frozen, module = "backstay._native")]
+pub struct KeyVersions(key_versions::KeyVersions);
+
+#[pymethods]
+impl KeyVersions {
+    /// The table of a file without records.
+    #[new]
+    fn new() -> Self {
+        Self(key_versions::KeyVersions::default())
+    }
+
+    /// This table with the further leaves `pages` of `file`; None if one is unusual. Other threads run meanwhile.
+    fn extended(
+        &self,
+        py: Python<'_>,
+        file: PyBuffer<u8>,
+        page_size: usize,
+        pages: PyBuffer<u64>,
+    ) -> Option<Self> {
+        let (file, pages) = (bytes_of(&file), content_of(&pages));
+        py.detach(|| self.0.extended(file, page_size, pages))
+            .map(Self)
+    }
+
+    /// Encodes the puts of `keys` at the revisions `packed` as rows without values and leases. `newer` has records by packed
+    /// revision; the others must be in the file.
+    fn encode<'py>(
+        &self,
+        keys: Vec<Bound<'py, PyBytes>>,
+        packed: Vec<Bound<'py, PyInt>>,
+        newer: &Bound<'py, PyDict>,
+    ) -> PyResult<Bound<'py, PyBytes>> {
+        let mut encoded = Vec::new();
+        for ((key, revision), in_memory) in keys.iter().zip(&packed).zip(records(&packed, newer)?) {
+            let (modified, (create, version)) = match &in_memory {
+                Some(record) => {
+                    let item = read_pair(record)?;
+                    (item.modified, (item.create, item.version))
+                }
+                None => {
+                    let revision = revision.extract()?;
+                    (unpack(revision).0 as i64, self.0.of(revision))
+                }
+            };
+            let item = KeyValue {
+                key: key.as_bytes(),
+                create,
+                modified,
+                version,
+                ..KeyValue::default()
+            };
+            item.write_field(&mut encoded, ROW);
+        }
+        copied(newer.py(), &encoded)
+    }
+}
