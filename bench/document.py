@@ -4,8 +4,8 @@
 ...
 <!-- /server -->
 
-The manual has four tables, which were all measured with the version and on the machine that it names. Each other section names its
-own machine.
+The manual has the four main tables, and bench/results.md the others. Each page names one version and one machine, and has only
+tables that were measured with them.
 """
 
 from __future__ import annotations
@@ -19,22 +19,23 @@ _HERE = Path(__file__).resolve().parent
 MANUAL, RESULTS = _HERE.parent / "docs" / "performance.md", _HERE / "results.md"
 IN_MANUAL = ("outage", "backups", "kubernetes_repository", "server")
 _SETUP = re.compile(r"^Measured with .*$", re.MULTILINE)
+_SECTION = re.compile(r"^<!-- /(\w+) -->$", re.MULTILINE)
 
 
 def publish(name: str, text: str) -> None:
     """Put the results of the bench `name` on its page."""
-    if name in IN_MANUAL:
-        name_setup(surroundings.setup(), MANUAL)
-    put_section(name, text, MANUAL if name in IN_MANUAL else RESULTS)
+    page = MANUAL if name in IN_MANUAL else RESULTS
+    name_setup(surroundings.setup(), page)
+    put_section(name, text, page)
 
 
-def name_setup(setup: str, manual: Path) -> None:
-    """Name the versions and the machine. If they have changed, the tables must all be measured again."""
-    old = manual.read_text(encoding="utf-8")
+def name_setup(setup: str, page: Path) -> None:
+    """Name the versions and the machine. If they have changed, the tables of the page must all be measured again."""
+    old = page.read_text(encoding="utf-8")
     if (new := _SETUP.sub(lambda _: f"Measured with {setup}.", old)) != old:
-        manual.write_text(new, encoding="utf-8")
-        for name in IN_MANUAL:
-            put_section(name, "Not measured yet.", manual)
+        page.write_text(new, encoding="utf-8")
+        for name in _SECTION.findall(new):
+            put_section(name, "Not measured yet.", page)
 
 
 def put_section(name: str, text: str, document: Path) -> None:

@@ -70,8 +70,8 @@ def main(arguments: list[str]) -> int:
                     for side, server in served if turn % 2 == 0 else reversed(served):
                         found.setdefault((job, side.name), []).append(load.run(server, job, **OPTIONS))
     text = table(found)
-    method = f"Medians of {chosen.rounds * TURNS} turns of {OPTIONS['seconds']} s."
-    text += f"\n\n{surroundings.machine()}; {surroundings.load()}. {method}"
+    method = f"Medians of {chosen.rounds * TURNS} turns of {OPTIONS['seconds']} s"
+    text += f"\n\n{method}; {surroundings.load()}."
     text += "\nThe last column is the median of the ratios in the single turns, so it can differ from the ratio of the two medians."
     print(text)
     if chosen.write:

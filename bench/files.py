@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from bench import cells, cells_objects, stores, table
-from bench.document import IN_MANUAL, publish
-from bench.surroundings import file_system, load, newest_peer, setup
+from bench.document import publish
+from bench.surroundings import file_system, load, newest_peer
 
 SIZES = {"10MiB": 10 * stores.MIB, "100MiB": 100 * stores.MIB, "1GiB": stores.GIB, "8GiB": 8 * stores.GIB}
 USUAL_SIZES = "10MiB,100MiB,1GiB"
@@ -55,10 +55,8 @@ def main(
                 print(
                     table.line(row) + table.beside_earlier(row), file=sys.stderr
                 )  # a later cell may fail, after an hour
-    method = [*([] if name in IN_MANUAL else [setup()]), f"runs of each command: {chosen.runs}"]
-    document = table.render(
-        introduction, rows, measured_stores, "; ".join([*method, file_system(chosen.directory), load()])
-    )
+    method = [f"runs of each command: {chosen.runs}", file_system(chosen.directory), load()]
+    document = table.render(introduction, rows, measured_stores, "; ".join(method))
     print(document)
     if chosen.write:
         publish(name, document)

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import argparse
 import shutil
-import subprocess
 import sys
 import tempfile
 import threading
@@ -144,8 +143,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _measured(side: Side, file: Path, data: Path) -> Figures:
-    command = ["snapshot", "restore", str(file), "--data-dir", str(data), "--keep-revision"]
-    subprocess.run([sys.executable, "-m", "backstay", *command], check=True, capture_output=True)
+    stores.restore(file, data)
     with side.start(data, None, {}) as served:
         figures = measure(served)
     shutil.rmtree(data)

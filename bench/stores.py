@@ -11,6 +11,8 @@ import hashlib
 import math
 import os
 import random
+import subprocess
+import sys
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -106,6 +108,12 @@ def write(path: Path, records: Iterable[Record], compact: int) -> None:
         file.flush()
         os.fsync(file.fileno())
     part.rename(path)
+
+
+def restore(snapshot: Path, directory: Path) -> None:
+    """Make a data directory that both servers can start on."""
+    command = ["snapshot", "restore", str(snapshot), "--data-dir", str(directory), "--keep-revision"]
+    subprocess.run([sys.executable, "-m", "backstay", *command], check=True, capture_output=True)
 
 
 def _records(keys: list[bytes], record_count: int, compact: int, size: int) -> Iterator[Record]:

@@ -59,14 +59,14 @@ def _all(job: str) -> tuple[str, ...]:
 
 
 GOALS = (
-    Goal("puts, 16 at a time", _over("put", 16), "rate", 2, 3.5),
+    Goal("puts, 16 at a time", _over("put", 16), "rate", 3, 3.5),
     Goal("puts, 64 at a time", _over("put", 64), "rate", 2, 3.5, bar="puts"),
     Goal("puts, 256 at a time", _over("put", 256), "rate", 2, 3.5),
-    Goal("gets, 16 at a time", _over("get", 16), "rate", 2, 3.5),
+    Goal("gets, 16 at a time", _over("get", 16), "rate", 3, 3.5),
     Goal("gets, 64 at a time", _over("get", 64), "rate", 3, 4, bar="gets"),
     Goal("gets, 256 at a time", _over("get", 256), "rate", 3, 4),
-    Goal("puts of one client", ("put 1 over 1",), "rate", 1, 2),
-    Goal("gets of one client", ("get 1 over 1",), "rate", 1.2, 2),
+    Goal("puts of one client", ("put 1 over 1",), "rate", 2, 2.5),
+    Goal("gets of one client", ("get 1 over 1",), "rate", 2, 2.5),
     Goal("puts with certificates on both sides, 64 at a time", ("put with mTLS",), "rate", 2, 3, bar="puts with mTLS"),
     Goal("gets with certificates on both sides, 64 at a time", ("get with mTLS",), "rate", 3, 4),
     Goal(

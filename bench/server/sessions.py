@@ -9,8 +9,6 @@ start       from exec to the first answered get, on 1 GiB
 from __future__ import annotations
 
 import shutil
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import contextmanager
@@ -54,8 +52,7 @@ class Place:
             self._store.append(stores.prepare(stores.GIB, stores.cache_directory()))
         store, target = self._store[0], self.directory / f"restored-{side.name}"
         if not target.exists():
-            command = ["snapshot", "restore", str(store.path), "--data-dir", str(target), "--keep-revision"]
-            subprocess.run([sys.executable, "-m", "backstay", *command], check=True, capture_output=True)
+            stores.restore(store.path, target)
         return target, store
 
     @contextmanager

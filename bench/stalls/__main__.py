@@ -7,9 +7,7 @@ from __future__ import annotations
 
 import argparse
 import itertools
-import json
 import math
-import subprocess
 import sys
 import tempfile
 import time
@@ -23,6 +21,7 @@ from bench.document import publish
 from bench.server.load import Figures
 from bench.server.record import Record, Wish
 from bench.server.sides import Side, sides
+from bench.stalls.bystander import beside_small_calls
 from bench.stalls.jobs import JOBS, KEYS, SESSIONS, fill
 from bench.stalls.raw_client import RawClient
 
@@ -42,7 +41,7 @@ may reuse what an earlier job has freed. Each column *etcd* has the figure of {p
 |---|---:|---:|---:|---:|---:|---:|---:|---:|
 {rows}
 
-Measured with {machine}; {rounds}. [How the store splits requests](../docs/store.md#large-requests)."""
+{rounds}. [How the store splits requests](../docs/store.md#large-requests)."""
 
 
 def main(arguments: list[str]) -> int:
@@ -89,16 +88,11 @@ def measure(side: Side, names: list[str]) -> Iterator[tuple[str, Figures]]:
     ):
         fill(client)
         served.wait_for_rest()
-        command = [sys.executable, "-m", "bench.stalls.bystander", served.endpoint, str(served.pid)]
         for name in names:
             JOBS[name].prepare(client)
-            with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as bystander:
-                assert bystander.stdout is not None
-                bystander.stdout.readline()
-                begun = time.monotonic()
+            with beside_small_calls(served) as figures:
                 JOBS[name].run(client)
-                seconds = time.monotonic() - begun
-                yield name, {"seconds": seconds, **json.loads(bystander.communicate()[0])}
+            yield name, figures
 
 
 def meets_goals(record: Record, name: str) -> bool:
@@ -119,10 +113,8 @@ def section(record: Record) -> str:
             for side in ("ours", "theirs")
         ]
         rows.append(f"| {JOBS[name].title} | {' | '.join(cells)} |")
-    rounds = f"medians of {record.rounds()} rounds" if record.rounds() > 1 else "one run of each server"
-    return _SECTION.format(
-        keys=KEYS, peer=record.wish.peer, rows="\n".join(rows), machine=surroundings.setup(), rounds=rounds
-    )
+    rounds = f"Medians of {record.rounds()} rounds" if record.rounds() > 1 else "One run of each server"
+    return _SECTION.format(keys=KEYS, peer=record.wish.peer, rows="\n".join(rows), rounds=rounds)
 
 
 if __name__ == "__main__":

@@ -7,22 +7,41 @@ from __future__ import annotations
 
 import itertools
 import json
+import subprocess
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import grpc
 from google.protobuf.message import Message
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from bench import measure
+from bench.server.load import Figures
+from bench.server.sides import Served
 from bench.stalls.raw_client import RawClient
 
 LEASES, LEASE_SECONDS = 5, 5
 PAUSE_SECONDS = 0.01
 AFTERMATH_SECONDS = 0.8
 """Both servers look for expired leases twice a second."""
+
+
+@contextmanager
+def beside_small_calls(served: Served) -> Iterator[Figures]:
+    """Run a bystander during the block. Afterwards, the dictionary has what it saw, and the `seconds` of the block."""
+    figures: Figures = {}
+    command = [sys.executable, "-m", "bench.stalls.bystander", served.endpoint, str(served.pid)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as bystander:
+        assert bystander.stdout is not None
+        bystander.stdout.readline()
+        begun = time.monotonic()
+        yield figures
+        figures["seconds"] = time.monotonic() - begun
+        figures |= json.loads(bystander.communicate()[0])
 
 
 def main(endpoint: str, pid: int) -> None:
