@@ -22,7 +22,7 @@ jobs:
       matrix:
         target: [test-recovery, soak]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # tests run the released commits
           persist-credentials: false

@@ -23,7 +23,7 @@ jobs:
       image: rust:1-bookworm
       options: --init --privileged # the packages are installed in a private namespace
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -43,7 +43,7 @@ jobs:
           unset RELEASE_KEY
           make release VERSION="${GITHUB_REF_NAME#v}" KEY="$key"
       - run: make test-release
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build/release/
@@ -56,7 +56,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - env:

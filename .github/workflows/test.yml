@@ -21,7 +21,7 @@ jobs:
       image: rust:1-bookworm
       options: --init --privileged # tests create namespaces and mounts
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # tests run the released commits
           persist-credentials: false

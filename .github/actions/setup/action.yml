@@ -10,14 +10,14 @@ runs:
         apt-get -qq install --no-install-recommends python3-venv python3-dev npm iproute2 zstd
         rustup component add rustfmt clippy
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with:
         go-version: stable
         cache: false
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
-    - uses: actions/cache@v4
+    - uses: actions/cache@v6
       with:
         path: ~/.cache/backstay/peers
         key: peers-${{ runner.arch }}-${{ hashFiles('tools/peers/**') }}
