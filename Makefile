@@ -4,13 +4,14 @@
 NEW_ENOUGH := import sys; raise SystemExit(sys.version_info < (3, 11))
 # The system's Python comes first if it can make environments: it is optimised, and a build by pyenv takes a quarter longer.
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip; $(NEW_ENOUGH)' 2>/dev/null && echo /usr/bin/python3 && exit; \
-	for python in python3 python3.11 python3.12 python3.13 python3.14; do \
+	for python in python3 python3.11 python3.12 python3.13 python3.14 python3.15; do \
 	"$$python" -c '$(NEW_ENOUGH)' 2>/dev/null && echo "$$python" && exit; done; echo python3.11)
 RUN := .venv/bin/python
 PYTEST_ARGS ?=
 BASE :=
-MINUTES := 30
+MINUTES :=
 SEED :=
+CASES :=
 SUITE = $(RUN) -m tools.run_tests $@ -- $(PYTEST_ARGS)
 
 .DEFAULT_GOAL := help
@@ -45,8 +46,8 @@ test-integration: environment ## real etcd and storage servers, crashes, faults,
 test-recovery: environment ## every written scenario of hosts, pods and repairs, with its interruptions: 75 minutes
 	@$(SUITE)
 
-soak: environment ## generated cases and older releases of etcd, in a random order, for MINUTES=30; SEED=N repeats a run
-	@MINUTES="$(MINUTES)" SEED="$(SEED)" $(SUITE)
+soak: environment ## generated cases and older releases of etcd, in a random order, for MINUTES=30, or CASES=1-500; SEED=N repeats a run
+	@MINUTES="$(MINUTES)" SEED="$(SEED)" CASES="$(CASES)" $(SUITE)
 
 test-endurance: environment ## 400 days of backups, and an hour each of the archive and the store: some hours
 	@$(SUITE)

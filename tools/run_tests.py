@@ -29,11 +29,19 @@ from tools.suites import CLUSTER, ENDURANCE, INTEGRATION, KUBERNETES, LABS, RECO
 ROOT = Path(__file__).resolve().parent.parent
 PYTHON = sys.executable
 PROGRAMS = Path(PYTHON).parent
-OTHER_PYTHONS = {"3.12": ["requirements/dev.lock", "requirements/oldest.lock"], "3.13": ["requirements/dev.lock"]}
+OTHER_PYTHONS = {
+    "3.12": ["requirements/dev.lock", "requirements/oldest.lock"],
+    "3.13": ["requirements/dev.lock"],
+    "3.14": ["requirements/dev.lock"],
+    "3.15": ["requirements/dev.lock"],
+}
 FAST_SUITES = ("tests/unit", "tests/contract", "tests/cli")
 COMMANDS = ("check", "lint", "pythons", *SUITES)
 FILES_PER_WORKER = 4  # for fewer, starting a worker takes longer than the tests
-CORES = os.cpu_count() or 1
+SOAK_MINUTES = 30
+MOST_CORES = 8
+"""Each worker collects all tests and starts its own servers, so more workers would cost more memory and ports than they save time."""
+CORES = min(len(os.sched_getaffinity(0)), MOST_CORES)
 # Three workers for each core: a test waits for a server or the disk half of its time. A worker takes whole files, so that each
 # fixture is made once. The short unit tests come last, so that all workers end together.
 WHOLE_FILES = (f"-n{3 * CORES}", "--dist=loadfile", "--no-loadscope-reorder")
@@ -87,11 +95,19 @@ def suite_stages(suite: Suite, extra: list[str], notes: list[str]) -> list[Stage
         others = [each.command for each in SUITES.values() if each is not TEST]
         notes.append(f"these suites did not run: {', '.join([*others, 'make pythons'])}")
     if suite is SOAK:
-        seed, minutes = os.environ.get("SEED") or secrets.randbelow(10**9), os.environ["MINUTES"]
-        options += [f"--seed={seed}", f"--hypothesis-seed={seed}", f"--minutes={minutes}"]
-        notes.append(f"`make soak SEED={seed}` repeats this run")
-        say(f"soak: seed {seed}; no test starts after {minutes} minutes")
+        options += soak_options(notes)
     return [*stages, ("pytest", partial(pytest, PYTHON, [], [*options, *extra]))]
+
+
+def soak_options(notes: list[str]) -> list[str]:
+    """The options for `SEED`, `CASES` and `MINUTES`. The parts of a split soak need the same order, so a range has a fixed seed."""
+    cases = os.environ.get("CASES")
+    seed = os.environ.get("SEED") or (0 if cases else secrets.randbelow(10**9))
+    minutes = os.environ.get("MINUTES") or (None if cases else SOAK_MINUTES)
+    notes.append(f"`make soak SEED={seed}{f' CASES={cases}' if cases else ''}` repeats this run")
+    say(f"soak: seed {seed}" + (f"; no test starts after {minutes} minutes" if minutes else ""))
+    given = {"seed": seed, "hypothesis-seed": seed, "cases": cases or None, "minutes": minutes}
+    return [f"--{name}={value}" for name, value in given.items() if value is not None]
 
 
 def together(stages: list[Stage]) -> Stage:

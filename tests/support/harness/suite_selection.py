@@ -1,11 +1,13 @@
 """A plugin of pytest: `--suite NAME` selects the tests of one suite of `tools/suites.py`, and gives each its time limit.
 
-`--suite soak` shuffles its tests by `--seed`, and starts none after `--minutes`.
+`--suite soak` shuffles its tests by `--seed`, keeps those with the numbers of `--cases`, and starts none after `--minutes`.
 """
 
 from __future__ import annotations
 
-import random
+import argparse
+import hashlib
+import re
 import time
 from collections import Counter
 from pathlib import Path
@@ -19,6 +21,10 @@ from tools.suites import BY_FOLDER, MAIN_SUITES, SOAK, SUITES, Suite, folders_to
 OWN_SUITE = pytest.StashKey[Suite]()
 DEADLINE = pytest.StashKey[float]()
 """The time of `time.monotonic` after which no test starts."""
+NUMBER = pytest.StashKey[int]()
+"""The place of a test in the order of the soak, from 1 on."""
+LEFT_OUT = pytest.StashKey[list[int]]()
+"""The numbers of the tests for which the time was over."""
 COUNTS = pytest.StashKey[dict[str, int]]()
 """The number of selected tests under the name "", and that of the deselected ones by the name of their suite."""
 
@@ -26,10 +32,21 @@ COUNTS = pytest.StashKey[dict[str, int]]()
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--suite", choices=SUITES, help="run only the tests of this suite")
     parser.addoption("--seed", type=int, default=0, help="decides the order of --suite soak")
+    parser.addoption("--cases", type=_numbers, metavar="FIRST-LAST", help="run only these tests of that order")
     parser.addoption("--minutes", type=float, help="start no test after so many minutes")
 
 
+def _numbers(text: str) -> tuple[int, int | None]:
+    """The first and the last number of `1-500`, `501-` or `17`."""
+    match = re.fullmatch(r"([1-9]\d*)(-(\d*))?", text)
+    if match is None or (match[3] and int(match[3]) < int(match[1])):
+        raise argparse.ArgumentTypeError(f"{text!r} is no range such as 1-500, 501- or 17")
+    last = match[3] if match[2] else match[1]
+    return int(match[1]), int(last) if last else None
+
+
 def pytest_configure(config: pytest.Config) -> None:
+    config.stash[LEFT_OUT] = []
     if (minutes := config.getoption("--minutes")) is not None:
         config.stash[DEADLINE] = time.monotonic() + 60 * minutes
 
@@ -66,12 +83,22 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         (selected if is_selected else deselected).append(item)
         _limit_time(item, max(own.limit_seconds, (suite or own).limit_seconds))
     if suite is SOAK:
-        random.Random(config.getoption("--seed")).shuffle(selected)
+        selected = _cases_of_soak(selected, config)
     items[:] = selected
     config.hook.pytest_deselected(items=deselected)
     config.stash[COUNTS] = {"": len(selected), **Counter(item.stash[OWN_SUITE].name for item in deselected)}
     if hasattr(config, "workeroutput"):
-        config.workeroutput["counts"] = config.stash[COUNTS]
+        config.workeroutput |= {"counts": config.stash[COUNTS], "left out": config.stash[LEFT_OUT]}
+
+
+def _cases_of_soak(tests: list[pytest.Item], config: pytest.Config) -> list[pytest.Item]:
+    """The tests of `--cases`, in the order of `--seed`. A new test does not change the order of the others."""
+    seed = config.getoption("--seed")
+    ordered = sorted(tests, key=lambda item: hashlib.sha256(f"{seed} {item.nodeid}".encode()).digest())
+    for number, item in enumerate(ordered, 1):
+        item.stash[NUMBER] = number
+    first, last = config.getoption("--cases") or (1, None)
+    return ordered[first - 1 : last]
 
 
 def _suites_of(item: pytest.Item) -> tuple[Suite, ...]:
@@ -98,6 +125,7 @@ def _limit_time(item: pytest.Item, seconds: int) -> None:
 def pytest_runtest_protocol(item: pytest.Item) -> bool | None:
     """After the deadline, leave the test out. The summary counts such tests."""
     if time.monotonic() > item.config.stash.get(DEADLINE, float("inf")):
+        item.config.stash[LEFT_OUT].append(item.stash.get(NUMBER, 0))
         return True
     peers.permitted = item.stash[OWN_SUITE].peers
     return None
@@ -108,6 +136,7 @@ def pytest_testnodedown(node: Any) -> None:
     """With xdist, each worker collects all tests, and the process that prints the summary collects none."""
     if counts := getattr(node, "workeroutput", {}).get("counts"):
         node.config.stash[COUNTS] = counts
+        node.config.stash[LEFT_OUT] += node.workeroutput["left out"]
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
@@ -121,3 +150,6 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
         reports = (each for outcome in terminalreporter.stats.values() for each in outcome)
         begun = {each.nodeid for each in reports if isinstance(each, pytest.TestReport)}
         terminalreporter.write_line(f"the time allowed {len(begun)} of {selected} tests")
+    if first := min(config.stash[LEFT_OUT], default=0):
+        rest = f"CASES={first}-{max(config.stash[LEFT_OUT])}"
+        terminalreporter.write_line(f"`make soak SEED={config.getoption('--seed')} {rest}` continues this run")

@@ -92,6 +92,28 @@ def test_the_soak_starts_no_test_after_its_time(tmp_path: Path) -> None:
     assert "PASSED" not in done.stdout
 
 
+@pytest.mark.parametrize("workers", ["-n0", "-n2"])
+def test_a_soak_whose_time_is_over_names_the_range_that_is_left(workers: str, tmp_path: Path) -> None:
+    options = ("--suite=soak", "--seed=4", "--cases=6-", "--minutes=0", workers)
+    done = run_pytest(tmp_path, {"tests/soak/test_cases.py": TWENTY_CASES}, *options)
+    assert "`make soak SEED=4 CASES=6-20` continues this run" in done.stdout
+
+
+def test_the_ranges_of_a_soak_have_each_case_once(tmp_path: Path) -> None:
+    def cases(numbers: str) -> list[int]:
+        done = run_pytest(tmp_path, {"tests/soak/test_cases.py": TWENTY_CASES}, "--suite=soak", f"--cases={numbers}")
+        return [int(case) for case in re.findall(r"test_case\[(\d+)\] PASSED", done.stdout)]
+
+    parts = [cases(numbers) for numbers in ("1-7", "8", "9-")]
+    assert [len(part) for part in parts] == [7, 1, 12]
+    assert sorted(case for part in parts for case in part) == list(range(20))
+
+
+def test_a_range_that_ends_before_it_begins_is_refused(tmp_path: Path) -> None:
+    done = run_pytest(tmp_path, {"tests/soak/test_cases.py": TWENTY_CASES}, "--suite=soak", "--cases=9-3")
+    assert "'9-3' is no range" in done.stderr
+
+
 @pytest.mark.parametrize(
     ("name", "text", "refusal"),
     [
