@@ -160,8 +160,11 @@ def test_a_problem_is_not_called_over_before_changes_arrive_again(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
     repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
-    pace = replace(QUICK, back_up=3.0)
-    with client_of(etcd) as client, followed(repository, state, etcd.endpoint, tmp_path, pace=pace) as following:
+    intervals = replace(QUICK, between_backups=3.0)
+    with (
+        client_of(etcd) as client,
+        followed(repository, state, etcd.endpoint, tmp_path, intervals=intervals) as following,
+    ):
         write(client, b"0")
         following.until(lambda status: status.known is not None)
         while not any(status.problem for status in following.statuses):  # until a backup is due within the pause
@@ -193,7 +196,9 @@ def follow_compactions(endpoint: str, repo: SampleRepository, directory: Path) -
     repository, state = repo.repository(), state_of(repo, directory / "state")
     with Client(ConnectionOptions.of([endpoint])) as client:
         write(client, b"0")
-        with followed(repository, state, endpoint, directory, pace=replace(QUICK, look=10.0)) as following:
+        with followed(
+            repository, state, endpoint, directory, intervals=replace(QUICK, watch_overdue=10.0)
+        ) as following:
             following.until(lambda status: status.known is not None)
             for _ in range(10):
                 client.kv.compact(write(client, b"1", b"2", b"3")[-1])
@@ -322,7 +327,7 @@ def test_without_other_backups_the_archive_makes_its_own_so_that_its_batches_do_
     repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     job = ArchiveJob(
         CLUSTER, lambda: nullcontext(repository), lambda _: state, ConnectionOptions.of([etcd.endpoint]), tmp_path,
-        replace(QUICK, renew=2.0),
+        replace(QUICK, own_backup_after=2.0),
     )  # fmt: skip
     deadline, needed = time.monotonic() + 60, list[str]()
 

@@ -14,7 +14,7 @@ from backstay.history.last_backups import LastBackup
 from backstay.history.retained import gap_findings, left_behind, points_before_gaps, uncompared_points
 from backstay.repository.lineage.catalogue import BROKEN, Catalogue, is_authorized, listed_manifests, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
-from backstay.repository.notes.verification_results import Fact, PointFact, rank, standing_failures
+from backstay.repository.notes.verification_results import Fact, PointFact, rank, unresolved_failures
 from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
@@ -72,7 +72,7 @@ def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: dateti
 
     good = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.INTACT))]
     restored = [both for both in own if rank(both[1].level) >= max(rank(str(Level.REBUILT)), rank(both[1].wanted))]
-    failures = standing_failures(facts)
+    failures = unresolved_failures(facts)
     bad = [failures[point.id] for point in points if point.id in failures]
     drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)

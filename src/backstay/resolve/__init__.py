@@ -14,6 +14,6 @@ the terminal: notes go to a `Reporter`, and callers pass functions for questions
     buckets           a snapshot that another program has put into a bucket
     servers           a server of a store, or of a backup
 
-Other modules connect backstay.toml with one command: `deployments`, `new_repository` and `retention_policy`. Two packages build
-on all these: `recovery` prepares `doctor` and `recover`, and `status` collects what is reported about backups.
+The other modules serve these, or connect them with a single command. Two packages build on all this: `recovery` prepares `doctor`
+and `recover`, and `status` collects what is reported about backups.
 """

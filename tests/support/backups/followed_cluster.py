@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from backstay.backup.archive.base_backup import make_base
-from backstay.backup.archive.follower import Follower, FollowerStatus, Pace
+from backstay.backup.archive.follower import Follower, FollowerStatus, Intervals
 from backstay.backup.archive.service import opened_follower
 from backstay.backup.archive.spool import MOST_BYTES
 from backstay.backup.host_state import WriterState
@@ -48,7 +48,7 @@ from backstay.text.values import Revision
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 CLUSTER = "prod"
-QUICK = Pace(ask=0.1, look=0.1, cut=0.4, retry=0.1, back_up=0.0)
+QUICK = Intervals(poll=0.1, watch_overdue=0.1, batch=0.4, retry=0.1, between_backups=0.0)
 REACH_SECONDS = 60.0
 
 
@@ -121,7 +121,7 @@ def followed(
     spill: Path,
     *,
     most_bytes: int = MOST_BYTES,
-    pace: Pace = QUICK,
+    intervals: Intervals = QUICK,
 ) -> Iterator[FollowerThread]:
     """Follow the etcd at `endpoints` while the block runs."""
     options, clock = ConnectionOptions.of(endpoints.split(",")), SystemClock()
@@ -138,7 +138,7 @@ def followed(
         clock=clock,
         entropy=os.urandom,
         spill=spill,
-        pace=pace,
+        intervals=intervals,
         most_bytes=most_bytes,
     ) as follower:
         following = FollowerThread(follower, state)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backup.archive.continuity import OtherHistoryError
-from backstay.backup.archive.intervals import Pace
+from backstay.backup.archive.intervals import Intervals
 from backstay.backup.archive.root_backup import End, Root, end_of, forget_roots_before, newest_root, read_roots
 from backstay.backup.archive.spool import Entry, Spool
 from backstay.backup.archive.store_keys import lacks_keys
@@ -80,7 +80,7 @@ class Cutter:
         clock: Clock,
         entropy: Entropy,
         spill: Path,
-        cut_bytes: int = Pace().cut_bytes,
+        cut_bytes: int = Intervals().batch_bytes,
     ) -> None:
         self._repository, self._state, self._spool, self._sender = repository, state, spool, sender
         self._clock, self._entropy, self._spill, self._cut_bytes = clock, entropy, spill, cut_bytes

@@ -10,19 +10,19 @@ import threading
 from collections.abc import Callable
 
 from backstay import errors
-from backstay.backup.archive.intervals import Pace
+from backstay.backup.archive.intervals import Intervals
 from backstay.runtime.closeable import Closing
 from backstay.runtime.workers import unexpected
 
 _LONGEST_PAUSE = 16
-"""If backups do not help, the pause between them doubles, up to this multiple of `Pace.back_up`."""
+"""If backups do not help, the pause between them doubles, up to this multiple of `Intervals.between_backups`."""
 
 
 class DailyBackups(Closing):
     """Calls `make_backup` whenever `is_due`. Use it as a context manager."""
 
-    def __init__(self, is_due: Callable[[], bool], make_backup: Callable[[], None], pace: Pace) -> None:
-        self._is_due, self._make_backup, self._pace = is_due, make_backup, pace
+    def __init__(self, is_due: Callable[[], bool], make_backup: Callable[[], None], intervals: Intervals) -> None:
+        self._is_due, self._make_backup, self._intervals = is_due, make_backup, intervals
         self._is_over = threading.Event()
         self.problem: errors.BackstayError | None = None
         """The error of the last attempt; None if it succeeded."""
@@ -38,7 +38,7 @@ class DailyBackups(Closing):
 
     def _run(self) -> None:
         pauses = 0
-        while not self._is_over.wait(self._pace.ask + pauses * self._pace.back_up):
+        while not self._is_over.wait(self._intervals.poll + pauses * self._intervals.between_backups):
             if not self._is_due():
                 self.problem, pauses = None, 0
                 continue

@@ -19,7 +19,7 @@ from enum import Enum
 from backstay import errors
 from backstay.backup.archive.batch_writer import Cutter, Tail
 from backstay.backup.archive.continuity import HistoryEndsError, OtherHistoryError
-from backstay.backup.archive.intervals import Pace
+from backstay.backup.archive.intervals import Intervals
 from backstay.backup.archive.member_reader import Members
 from backstay.backup.archive.spool import MOST_BYTES, Spool
 from backstay.backup.archive.store_keys import KeyCheck
@@ -27,7 +27,7 @@ from backstay.backup.archive.uploader import Sender
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 
-__all__ = ["Follower", "FollowerStatus", "Pace", "State"]
+__all__ = ["Follower", "FollowerStatus", "Intervals", "State"]
 
 _MOST_WRONG = 3
 """After this many wrong answers in a row, a new backup is made."""
@@ -76,11 +76,16 @@ class Follower:
         make_backup: Callable[[str], None],
         *,
         clock: Clock,
-        pace: Pace | None = None,
+        intervals: Intervals | None = None,
         most_bytes: int = MOST_BYTES,
     ) -> None:
         self._members, self._spool, self._sender, self._cutter = members, spool, sender, cutter
-        self._make_backup, self._clock, self._pace, self._most_bytes = make_backup, clock, pace or Pace(), most_bytes
+        self._make_backup, self._clock, self._intervals, self._most_bytes = (
+            make_backup,
+            clock,
+            intervals or Intervals(),
+            most_bytes,
+        )
         self._keys = KeyCheck(members.value_at)
         self._tail: Tail | None = None
         self._state = State.STARTING
@@ -116,7 +121,9 @@ class Follower:
     def wants_backup(self) -> bool:
         """Whether a backup should be made while the follower goes on. Another thread may call this."""
         tail = self._tail
-        if tail is None or not (tail.batches * self._pace.cut >= self._pace.renew or self.has_lost_batch()):
+        if tail is None or not (
+            tail.batches * self._intervals.batch >= self._intervals.own_backup_after or self.has_lost_batch()
+        ):
             return False
         return not self._cutter.has_newer_root(tail)
 
@@ -134,7 +141,7 @@ class Follower:
             except errors.BackstayError as problem:
                 self._problem = problem
                 self._wrong += problem.kind is errors.EVENTS_WRONG
-                self._clock.sleep(self._pace.retry)
+                self._clock.sleep(self._intervals.retry)
             report(self.status)
         if self._tail is not None:
             self._cutter.cut(self._tail)
@@ -170,7 +177,7 @@ class Follower:
     def _back_up(self, reason: str, *, is_other: bool = False) -> None:
         self._state = State.BACKING_UP
         now = self._clock.monotonic()
-        if now - self._backed_up_at < self._pace.back_up:
+        if now - self._backed_up_at < self._intervals.between_backups:
             raise errors.ARCHIVE_STOPPED.error(
                 "the archive of changes has stopped; it continues after the next backup, which backstay makes automatically",
                 why=reason,
@@ -181,12 +188,14 @@ class Follower:
 
     def _follow(self, tail: Tail) -> None:
         """Read the changes of a second, and write a batch if it is time for that."""
-        self._state, pace = State.FOLLOWING, self._pace
+        self._state, intervals = State.FOLLOWING, self._intervals
         self._cut_if_due(tail)  # before more is read: on a full disk, this fails, and the tail must not grow in memory
         if self._is_spool_full(tail):
-            self._clock.sleep(pace.ask)
+            self._clock.sleep(intervals.poll)
             return
-        changes = self._members.read(tail.end, min(pace.ask, self._cut_at + pace.cut - self._clock.monotonic()))
+        changes = self._members.read(
+            tail.end, min(intervals.poll, self._cut_at + intervals.batch - self._clock.monotonic())
+        )
         if changes is None:
             return
         self._keys.require_named(changes.records, tail.root)
@@ -199,7 +208,7 @@ class Follower:
 
     def _cut_if_due(self, tail: Tail) -> None:
         now = self._clock.monotonic()
-        if now - self._cut_at >= self._pace.cut or tail.size >= self._pace.cut_bytes:
+        if now - self._cut_at >= self._intervals.batch or tail.size >= self._intervals.batch_bytes:
             self._cutter.cut(tail)
             self._cut_at = now
 
@@ -208,7 +217,7 @@ class Follower:
         if sum(entry.size for entry in self._sender.waiting()) <= self._most_bytes:
             return False
         since = self._sender.failing_since
-        if since is None or time.monotonic() - since < self._pace.back_up:
+        if since is None or time.monotonic() - since < self._intervals.between_backups:
             return True
         # Delete all batches in the spool: one long gap is clearer than many short ones.
         self._cutter.cut(tail)

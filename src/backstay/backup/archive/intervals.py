@@ -1,4 +1,4 @@
-"""The pauses of the archive."""
+"""How often the archive does each of its jobs."""
 
 from __future__ import annotations
 
@@ -6,31 +6,32 @@ from backstay.runtime.quick_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Pace:
-    """The pauses of the follower, in seconds.
+class Intervals:
+    """The intervals of the follower, in seconds."""
 
-    `ask` is the pause between two requests for the newest revision, `cut` between two batches, `retry` before a failed step is
-    repeated, and `back_up` between two backups, each of which reads the whole cluster. A watch that had caught up is replaced when
-    a change is overdue for `look`. A batch that has `cut_bytes` is written at once. After the batches of `renew`, the archive makes
-    a backup if nobody else has made one.
-    """
-
-    ask: float = 1.0
-    look: float = 2.0
-    cut: float = 8.0
+    poll: float = 1.0
+    """Between two requests for the newest revision."""
+    watch_overdue: float = 2.0
+    """A watch that had caught up is replaced when a change is overdue for so long."""
+    batch: float = 8.0
+    """Between two batches."""
     retry: float = 1.0
-    back_up: float = 60.0
-    renew: float = 86_400.0
-    cut_bytes: int = 4 << 20
+    """Before a failed step is repeated."""
+    between_backups: float = 60.0
+    """The least time between two backups, each of which reads the whole cluster."""
+    own_backup_after: float = 86_400.0
+    """After the batches of this time, the archive makes a backup if nobody else has made one."""
+    batch_bytes: int = 4 << 20
+    """A batch of this size is written at once."""
 
-    def faster(self, times: float) -> Pace:
-        """This pace, with all pauses divided by `times`."""
-        return Pace(
-            self.ask / times,
-            self.look / times,
-            self.cut / times,
+    def faster(self, times: float) -> Intervals:
+        """These intervals, divided by `times`."""
+        return Intervals(
+            self.poll / times,
+            self.watch_overdue / times,
+            self.batch / times,
             self.retry / times,
-            self.back_up / times,
-            self.renew / times,
-            self.cut_bytes,
+            self.between_backups / times,
+            self.own_backup_after / times,
+            self.batch_bytes,
         )

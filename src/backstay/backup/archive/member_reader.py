@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backup.archive.continuity import HistoryEndsError, require_reached, require_same
-from backstay.backup.archive.intervals import Pace
+from backstay.backup.archive.intervals import Intervals
 from backstay.backup.archive.revision_times import MOST_NOTES, Seconds
 from backstay.backup.archive.root_backup import End, end_of
 from backstay.backup.archive.watch import FIRST_KEY, Watch
@@ -50,9 +50,9 @@ def newest_revision(client: Client) -> int:
 class Members(Closing):
     """The members of one cluster. Use it as a context manager, which closes the connection."""
 
-    def __init__(self, options: ConnectionOptions, clock: Clock, pace: Pace) -> None:
+    def __init__(self, options: ConnectionOptions, clock: Clock, intervals: Intervals) -> None:
         self._options = replace(options, watch_resume_seconds=_NO_RESUME_SECONDS)
-        self._clock, self._pace = clock, pace
+        self._clock, self._intervals = clock, intervals
         self._number, self._patience_seconds = 0, _PATIENCE_SECONDS
         self._client: Client | None = None
         self._seconds: Seconds | None = None
@@ -178,7 +178,7 @@ class Members(Closing):
         timeout = min(self._patience_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MOST_PATIENCE_SECONDS)
         if reached >= newest or watch.responses != responses:
             self._heard = (watch.responses, now)
-        elif reached >= self._opened_at and now - since >= self._pace.look:
+        elif reached >= self._opened_at and now - since >= self._intervals.watch_overdue:
             self._close_watch()  # `backstay serve` ends a sealed watch without a message (see `WatchRequest`)
         elif now - since >= timeout:
             what = f"etcd did not send the changes up to revision {newest} within {timeout:g} seconds"
@@ -201,7 +201,7 @@ class Members(Closing):
 
     def _noting(self) -> Seconds:
         if self._seconds is None:
-            self._seconds = Seconds(partial(newest_revision, self._connected()), self._clock, self._pace.ask)
+            self._seconds = Seconds(partial(newest_revision, self._connected()), self._clock, self._intervals.poll)
         return self._seconds
 
     def _connected(self) -> Client:

@@ -18,7 +18,7 @@ from backstay import errors
 from backstay.backup.archive.base_backup import make_base
 from backstay.backup.archive.batch_writer import Cutter
 from backstay.backup.archive.daily_backup import DailyBackups
-from backstay.backup.archive.follower import Follower, FollowerStatus, Pace
+from backstay.backup.archive.follower import Follower, FollowerStatus, Intervals
 from backstay.backup.archive.member_reader import Members
 from backstay.backup.archive.root_backup import archive_directory, newest_root
 from backstay.backup.archive.spool import MOST_BYTES, Spool
@@ -48,7 +48,7 @@ class ArchiveJob:
     state_of: Callable[[Repository], WriterState]
     options: ConnectionOptions
     scratch: Path
-    pace: Pace | None = None
+    intervals: Intervals | None = None
     max_key_loss: float = MAX_KEY_LOSS
 
 
@@ -69,12 +69,12 @@ def keep_archive(
 
     Raises the errors of opening the repository for the first time, and of the key and the state of this host.
     """
-    pace = job.pace or Pace()
-    with Members(job.options, clock, pace) as members:
+    intervals = job.intervals or Intervals()
+    with Members(job.options, clock, intervals) as members:
         while not is_stopped():
             with job.opened() as repository:
                 backups = _Backups(job, repository, job.state_of(repository), clock, entropy, backed_up, began)
-                _follow(backups, members, pace, is_stopped, report)
+                _follow(backups, members, intervals, is_stopped, report)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +116,7 @@ class _Backups:
 def _follow(
     backups: _Backups,
     members: Members,
-    pace: Pace,
+    intervals: Intervals,
     is_stopped: Callable[[], bool],
     report: Callable[[FollowerStatus], None],
 ) -> None:
@@ -128,9 +128,9 @@ def _follow(
     with (
         opened_follower(
             repository, state, job.cluster, members, backups.make_base,
-            clock=backups.clock, entropy=backups.entropy, spill=job.scratch, pace=pace,
+            clock=backups.clock, entropy=backups.entropy, spill=job.scratch, intervals=intervals,
         ) as follower,
-        DailyBackups(follower.wants_backup, partial(backups.make_beside, follower), pace) as daily,
+        DailyBackups(follower.wants_backup, partial(backups.make_beside, follower), intervals) as daily,
     ):  # fmt: skip
 
         def report_status(status: FollowerStatus) -> None:
@@ -159,7 +159,7 @@ class _Renewal:
     def note_problem(self, problem: errors.BackstayError | None) -> None:
         """After a refusal, open the repository again soon: somebody may have replaced the credentials or the certificate."""
         if problem is not None and errors.is_refusal(problem):
-            retry_seconds = (self._job.pace or Pace()).retry
+            retry_seconds = (self._job.intervals or Intervals()).retry
             self._at = min(self._at, self._clock.monotonic() + _RETRIES_BEFORE_RENEWAL * retry_seconds)
 
     def is_due(self) -> bool:
@@ -190,7 +190,7 @@ def opened_follower(
     clock: Clock,
     entropy: Entropy,
     spill: Path,
-    pace: Pace | None = None,
+    intervals: Intervals | None = None,
     most_bytes: int = MOST_BYTES,
 ) -> Iterator[Follower]:
     """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`. The spool holds at most `most_bytes`.
@@ -205,15 +205,24 @@ def opened_follower(
     descriptor = lock_file(directory / "lock")
     try:
         spool = Spool(directory, repository)
-        pace = pace or Pace()
+        intervals = intervals or Intervals()
         with (
-            nullcontext(options) if isinstance(options, Members) else Members(options, clock, pace) as members,
-            Sender(repository, spool, retry_seconds=5 * pace.retry, check_seconds=pace.cut) as sender,
+            nullcontext(options) if isinstance(options, Members) else Members(options, clock, intervals) as members,
+            Sender(repository, spool, retry_seconds=5 * intervals.retry, check_seconds=intervals.batch) as sender,
         ):
             cutter = Cutter(
-                repository, state, spool, sender, clock=clock, entropy=entropy, spill=spill, cut_bytes=pace.cut_bytes
+                repository,
+                state,
+                spool,
+                sender,
+                clock=clock,
+                entropy=entropy,
+                spill=spill,
+                cut_bytes=intervals.batch_bytes,
             )
-            yield Follower(members, spool, sender, cutter, make_backup, clock=clock, pace=pace, most_bytes=most_bytes)
+            yield Follower(
+                members, spool, sender, cutter, make_backup, clock=clock, intervals=intervals, most_bytes=most_bytes
+            )
     finally:
         if descriptor is not None:
             os.close(descriptor)

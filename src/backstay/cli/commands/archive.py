@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup.archive.follower import FollowerStatus, Pace
+from backstay.backup.archive.follower import FollowerStatus, Intervals
 from backstay.backup.archive.root_backup import archive_directory, newest_root
 from backstay.backup.archive.service import ArchiveJob, keep_archive
 from backstay.backup.archive.status_files import resent_text
@@ -101,7 +101,7 @@ def command(
         return
     _stop_by_signals(stopped)
     reports = _Reports(call, cluster)
-    job = ArchiveJob(cluster, call.opened, call.state, options, call.access.scratch(scratch), Pace().faster(scale))
+    job = ArchiveJob(cluster, call.opened, call.state, options, call.access.scratch(scratch), Intervals().faster(scale))
     if configured is not None:
         job = replace(job, max_key_loss=configured.max_key_loss)
     keep_archive(

@@ -29,7 +29,7 @@ from backstay.repair.transfer import transfer_backups
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest, require_cluster
-from backstay.repository.notes.verification_results import read_facts, standing_failures
+from backstay.repository.notes.verification_results import read_facts, unresolved_failures
 from backstay.repository.points.draft import Writer
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.repository import Repository, open_repository
@@ -329,7 +329,7 @@ def _verify_again(call: RepositoryCall, repository: Repository, result: _Result,
     call.state(repository).lend_epochs(repository)
     catalogue = read_catalogue(repository).require_sound()
     new = {point.id for point in filter(None, (*result.transferred, result.full_backup))}
-    failed = standing_failures(read_facts(repository))
+    failed = unresolved_failures(read_facts(repository))
     points = [point for point in catalogue.points if point.id in new or point.id in failed]
     verified = verify(
         repository,

@@ -185,23 +185,23 @@ def _escaped(character: str) -> str:
     return character.encode("unicode_escape", "backslashreplace").decode("ascii")
 
 
-class Twig(NamedTuple):
+class TreeRow(NamedTuple):
     """A node: its label, its cells, and its children."""
 
     label: str
     cells: tuple[object, ...]
-    below: tuple[Twig, ...] = ()
+    below: tuple[TreeRow, ...] = ()
 
 
-def tree_text(header: Sequence[str], roots: Iterable[Twig]) -> str:
+def tree_text(header: Sequence[str], roots: Iterable[TreeRow]) -> str:
     """Trees under a header. All columns but the first are right-aligned."""
     rows = [(label, *cells) for root in roots for label, cells in _tree_lines(root, "", "")]
     aligns = (Align.LEFT, *(Align.RIGHT,) * (len(header) - 1))
     return columns(header, rows, aligns=aligns)
 
 
-def _tree_lines(twig: Twig, first: str, others: str) -> Iterator[tuple[str, tuple[object, ...]]]:
-    yield first + twig.label, twig.cells
-    for index, child in enumerate(twig.below):
-        is_last = index == len(twig.below) - 1
+def _tree_lines(row: TreeRow, first: str, others: str) -> Iterator[tuple[str, tuple[object, ...]]]:
+    yield first + row.label, row.cells
+    for index, child in enumerate(row.below):
+        is_last = index == len(row.below) - 1
         yield from _tree_lines(child, others + ("└─ " if is_last else "├─ "), others + ("   " if is_last else "│  "))

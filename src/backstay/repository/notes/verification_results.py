@@ -95,7 +95,7 @@ def newest_by_point(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact
     return best
 
 
-def standing_failures(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact]]:
+def unresolved_failures(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact]]:
     """For each point its last failed verification, unless a later one has got further. Failed drills are left out.
 
     A pass at a lower level proves nothing about the check that failed.
@@ -113,7 +113,7 @@ def standing_failures(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFa
 def failed_points(facts: Sequence[Fact]) -> set[str]:
     """The ids of the points with a standing failure, or whose last drill has failed."""
     drills = {point.point: point.level for fact in facts for point in fact.points if point.wanted == DRILLED}
-    return {*standing_failures(facts), *(name for name, level in drills.items() if level != DRILLED)}
+    return {*unresolved_failures(facts), *(name for name, level in drills.items() if level != DRILLED)}
 
 
 def rank(level: str) -> int:

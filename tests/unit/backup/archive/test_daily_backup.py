@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from backstay.backup.archive import service
-from backstay.backup.archive.follower import Pace
+from backstay.backup.archive.follower import Intervals
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.runtime.clock import SystemClock
 from tests.support.backups.followed_cluster import CLUSTER, state_of
@@ -48,7 +48,7 @@ def test_the_archive_is_not_opened_again_while_its_daily_backup_is_made(
     monkeypatch.setattr(service._Backups, "make_beside", make_backup)
     job = service.ArchiveJob(
         CLUSTER, lambda: nullcontext(repository), lambda _: state, ConnectionOptions.of(["localhost:2379"]), tmp_path,
-        Pace(ask=0.01),
+        Intervals(poll=0.01),
     )  # fmt: skip
     service.keep_archive(
         job, ended.is_set, clock=SystemClock(), entropy=repo.entropy, report=lambda _: None, backed_up=lambda _: None

@@ -12,7 +12,7 @@ import pytest
 from backstay import errors
 from backstay.backup.archive import member_reader
 from backstay.backup.archive.continuity import OtherHistoryError
-from backstay.backup.archive.intervals import Pace
+from backstay.backup.archive.intervals import Intervals
 from backstay.backup.archive.root_backup import end_of
 from backstay.backup.archive.watch import Numbering, Watch
 from backstay.errors import BackstayError
@@ -63,7 +63,7 @@ def seen(events: Sequence[Event], newest: int = 8, size: int = 100) -> list[Stor
     end, found = end_of(5, Numbering().records(HISTORY[:1])), list[StoredRecord]()
     with (
         patch.object(member_reader, "Client", lambda _: Relay(events, size, newest)),
-        member_reader.Members(ConnectionOptions.of(["127.0.0.1:1"]), SystemClock(), Pace()) as cluster,
+        member_reader.Members(ConnectionOptions.of(["127.0.0.1:1"]), SystemClock(), Intervals()) as cluster,
     ):
         while end.revision < newest or not found:
             if (changes := cluster.read(end, 0.01)) and changes.records:

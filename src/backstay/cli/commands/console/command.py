@@ -113,7 +113,7 @@ async def _serve(
         ways = [("Open:", url), ("From your own computer:", str(tunnel))]
         call.show(
             {"url": url, "port": found, "tunnel": str(tunnel)},
-            lambda: _ways_text(ways[::-1] if is_remote else ways),
+            lambda: _instructions_text(ways[::-1] if is_remote else ways),
         )
         has_display = bool(call.environment.get("DISPLAY") or call.environment.get("WAYLAND_DISPLAY"))
         if opens and has_display and not is_remote:
@@ -146,7 +146,7 @@ async def _until_interrupted() -> None:
     await ended.wait()
 
 
-def _ways_text(ways: list[tuple[str, str]]) -> str:
+def _instructions_text(ways: list[tuple[str, str]]) -> str:
     """On a terminal, the link and the command get lines of their own: beside a label, they would be broken."""
     lines = [f"{label}\n  {way}" if is_screen() else f"{label:<25}{way}" for label, way in ways]
     return "\n".join([*lines, "The pages are read-only. Ctrl-C stops the console."])

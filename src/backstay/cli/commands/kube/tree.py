@@ -12,7 +12,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 
 if TYPE_CHECKING:
-    from backstay.cli.output.tables import Twig
+    from backstay.cli.output.tables import TreeRow
     from backstay.kube.key_counts import Branch
 
 
@@ -55,22 +55,22 @@ def tree(call: Call, *, source: str, selection: str, depth: int, names: bool, ku
             say_no_keys(objects.source, selection, objects.settings.at, call.reporting)
     branches = list(root.children.values())
     call.show(
-        [_twig_plain(branch, "") for branch in branches],
-        lambda: tree_text(("KEY", "KEYS", "BYTES"), [_twig(branch) for branch in branches]),
+        [_tree_row_plain(branch, "") for branch in branches],
+        lambda: tree_text(("KEY", "KEYS", "BYTES"), [_tree_row(branch) for branch in branches]),
     )
 
 
-def _twig(branch: Branch) -> Twig:
-    from backstay.cli.output.tables import Twig
+def _tree_row(branch: Branch) -> TreeRow:
+    from backstay.cli.output.tables import TreeRow
     from backstay.text.values import size_text
 
     cells = (branch.keys, size_text(branch.value_bytes))
-    return Twig(branch.name, cells, tuple(_twig(child) for child in branch.children.values()))
+    return TreeRow(branch.name, cells, tuple(_tree_row(child) for child in branch.children.values()))
 
 
-def _twig_plain(branch: Branch, above: str) -> dict[str, Any]:
+def _tree_row_plain(branch: Branch, above: str) -> dict[str, Any]:
     path = f"{above}/{branch.name}" if above else branch.name
     facts: dict[str, Any] = {"path": path, "keys": branch.keys, "value_bytes": branch.value_bytes}
     if branch.children:
-        facts["below"] = [_twig_plain(child, path) for child in branch.children.values()]
+        facts["below"] = [_tree_row_plain(child, path) for child in branch.children.values()]
     return facts

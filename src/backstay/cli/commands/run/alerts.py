@@ -175,7 +175,7 @@ class Alerts:
         self.tell(self._of_errors, troubles.of_failed_run(UNIT_FAILED.at(self._cluster, reason), self._copies))
 
     @property
-    def has_told_error(self) -> bool:
+    def has_sent_error(self) -> bool:
         """Whether the last run has reported a failure itself."""
         return bool(set(self._present_codes(self._of_errors)) - {UNIT_FAILED.code})
 

@@ -14,7 +14,7 @@ from backstay import errors
 from backstay.agent.problems import Problem, Trouble
 from backstay.agent.repository_destination import RepositoryCopy
 from backstay.agent.status import ARCHIVE_FAILING
-from backstay.backup.archive.follower import FollowerStatus, Pace
+from backstay.backup.archive.follower import FollowerStatus, Intervals
 from backstay.backup.archive.service import ArchiveJob, keep_archive
 from backstay.backup.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
 from backstay.cli.options.shared import ask_password
@@ -115,14 +115,14 @@ class Archives(Closing):
     ) -> None:
         while not self._is_over.is_set():
             try:
-                pace = Pace().faster(self._scale)
+                intervals = Intervals().faster(self._scale)
                 job = ArchiveJob(
                     cluster=cluster,
                     opened=copy.opened,
                     state_of=copy.state_of,
                     options=options(),
                     scratch=copy.tools.spill,
-                    pace=pace,
+                    intervals=intervals,
                     max_key_loss=copy.max_key_loss,
                 )
                 keep_archive(

@@ -147,7 +147,7 @@ class SingleRun:
             return ExitStatus.OK
         role = MAINTAINER if self._access.is_given else AGENT
         with self._journal.lock(is_maintainer=role == MAINTAINER):
-            has_crashed = status == "1" and self._alerts.has_told_error
+            has_crashed = status == "1" and self._alerts.has_sent_error
             if not self._alerts.tell_killed_run(self._journal.unfinished_attempt(role)) and not has_crashed:
                 self._alerts.tell_failed_unit(
                     f"the unit has failed with the result `{result}`, status {status or 'unknown'}"
