@@ -40,7 +40,7 @@ COMMANDS = ("check", "lint", "pythons", *SUITES)
 FILES_PER_WORKER = 4  # for fewer, starting a worker takes longer than the tests
 SOAK_MINUTES = 30
 MOST_CORES = 8
-"""Each worker collects all tests and starts its own servers, so more workers would cost more memory and ports than they save time."""
+"""Each worker collects all tests and starts its own servers. More of them would only compete for memory and ports."""
 CORES = min(len(os.sched_getaffinity(0)), MOST_CORES)
 # Three workers for each core: a test waits for a server or the disk half of its time. A worker takes whole files, so that each
 # fixture is made once. The short unit tests come last, so that all workers end together.
