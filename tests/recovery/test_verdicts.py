@@ -442,6 +442,19 @@ def test_emptied_members_are_stopped_before_the_last_one_with_data(hosts: Hosts,
     assert_serve(hosts, FIRST)
 
 
+def test_standing_by_warns_of_emptied_members_even_if_it_is_quiet(
+    hosts: Hosts, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def is_warned() -> bool:
+        assert OnHost(hosts["cp1"]).run("recover", "--stand-by", "--for", "cp1", "--plan").status == 0
+        return "last running member with data" in " ".join(capsys.readouterr().out.split())
+
+    assert not is_warned()
+    for name in ("cp2", "cp3"):
+        halt(hosts[name])
+    assert is_warned()
+
+
 def test_a_host_that_is_given_up_is_not_expected(hosts: Hosts) -> None:
     cp1, cp2, _ = map(OnHost, hosts)
     hosts.power_cut()

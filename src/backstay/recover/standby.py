@@ -106,9 +106,7 @@ def plan_stand_by(
             ),
             PlannedStep(name="look", title="examine the data of this host", seconds=2.0),
         ),
-        notices=leaving.notices
-        if leaving is not None
-        else (*_order_notice(facts), _rollback_notice(recovered, founder)),
+        notices=leaving.notices if leaving is not None else (_rollback_notice(recovered, founder),),
         founder=founder,
         is_founding=is_founding,
         leaving=leaving.member if leaving is not None else "",
@@ -122,13 +120,20 @@ def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
     return tuple(sorted(path.name for path in aside.iterdir() if path.name not in own)) if aside.is_dir() else ()
 
 
-def _order_notice(facts: HostFacts) -> tuple[str, ...]:
-    """One host cannot see an emptied member that keeps restarting, so a person has to follow `stop_order`."""
-    own = stored(facts.data_directory)
+def stop_order_warning(facts: HostFacts, clock: Clock) -> str:
+    """The warning for a running member that may be the last one with data; "" for any other member.
+
+    One host cannot tell a dead member from an emptied one that keeps restarting, so a person has to follow `stop_order`. A member
+    that serves is not the last one: a majority has its data.
+    """
+    own, etcd = stored(facts.data_directory), facts.etcd
     if len(own.members) < 3 or own.revision <= FIRST_REVISION or not is_locked(facts.data_directory / "member/snap/db"):
-        return ()
+        return ""
+    if serves_reads(with_short_deadline([etcd.endpoint], etcd.credentials), clock=clock):
+        return ""
     return (
-        "if other hosts have lost their data, stop those first: without this member, they may create an empty cluster",
+        "this may be the last running member with data. Members that have lost their data can create an empty cluster as soon as "
+        "it stops, so stop those first. With --hosts, backstay keeps that order by itself"
     )
 
 

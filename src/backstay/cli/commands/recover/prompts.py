@@ -49,7 +49,7 @@ from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import SAVE_NOW
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.reader import caught
-from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder
+from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder, stop_order_warning
 from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
@@ -215,6 +215,8 @@ class Conversation:
         )  # fmt: skip
         if not leaving:
             self.recovery.require_restartable(plan)
+            if warning := stop_order_warning(facts, self.call.clock):
+                self.call.reporting.warn(warning)
         if show_plan(self.call, self.progress, plan, lambda: texts.stand_by_plan_text(plan)):
             self.call.confirm("Do this now?")
             self.carry_out(lambda: self.recovery.stand_by(plan, answers))
