@@ -126,7 +126,9 @@ def test_one_broken_member_of_three_is_advised_to_join_and_not_to_restore(cause:
     assert done.returncode in (0, 3), done.stderr
     assert bool(said["decision"]) is cause.is_a_choice
     if cause.is_a_choice:
-        done = type_on(broken, commands_in(said["decision"])[0])
+        for_all_hosts, join, *_ = commands_in(said["decision"])
+        assert "--hosts" in for_all_hosts
+        done = type_on(broken, join)
         assert done.returncode == 0, done.stderr
     broken.wait_for(lambda: count(broken) == before, f"writes are missing after {said['next_command']}")
     assert before == count(hosts["cp1"])

@@ -145,8 +145,9 @@ def test_a_killed_recovery_ends_although_pods_start_meanwhile(
         'etcd-1:steps.join":etcd-0',
         'etcd-2:steps.join":etcd-0',
         'etcd-2:steps.join":etcd-1',
-        "etcd-0:now: finishing:etcd-0",
-        "etcd-0:now: checking the cluster:etcd-0",
+        # Arguments are encrypted, so the stages are counted: two joins, the finish, and the last check.
+        'etcd-0:steps.bootstrap"(.*?announce"){3}:etcd-0',
+        'etcd-0:steps.bootstrap"(.*?announce"){4}:etcd-0',
     ],
     ids=["bootstrap", "first join", "second join", "other member", "finish", "verdict"],
 )

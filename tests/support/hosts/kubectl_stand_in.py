@@ -3,7 +3,7 @@
 The variable WRAPPER in that file names a program that starts the session.
 
 KILL=POD:TEXT kills the command and all its sessions when a line with that text passes.
-CRASH=POD:TEXT:VICTIM kills the etcd of the pod VICTIM before the first such line passes.
+CRASH=POD:PATTERN:VICTIM kills the etcd of the pod VICTIM as soon as the lines of one direction so far match the pattern.
 """
 
 from __future__ import annotations
@@ -27,10 +27,12 @@ def main() -> None:
     crashes = re.findall(r"([^:]+):(.+):(.+)", os.environ.get("CRASH", ""))
 
     def forward(source: IO[bytes], target: IO[bytes]) -> None:
+        seen = b""
         for line in source:
+            seen += line
             if pod and pod in job and text.encode() in line:
                 os.killpg(0, signal.SIGKILL)
-            if crashes and crashes[0][0] in job and crashes[0][1].encode() in line:
+            if crashes and crashes[0][0] in job and re.search(crashes[0][1].encode(), seen, re.DOTALL):
                 crash(crashes.pop()[2])
             target.write(line)
             target.flush()
