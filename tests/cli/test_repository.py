@@ -409,6 +409,6 @@ def test_every_byte_to_and_from_a_storage_passes_its_limit(
     assert spent == {}, "nothing is limited unless it is asked for"
     cli.json("backup", *repository, "--from", small_history().file(cli.directory / "s.db"))
     written = sum(path.stat().st_size for path in cli.place.rglob("*") if path.is_file() and path not in before)
-    read, sent = sorted(spent.values())
+    sent, read = (spent[rate] for rate in sorted(spent, key=lambda rate: rate.bytes_of_a_second))
     assert sent == written
     assert read > 0, "the description and whom the repository trusts"
