@@ -102,8 +102,16 @@ def test_the_advice_of_a_host_works_under_its_sudo(tmp_path: Path) -> None:
             hosts["cp1"].path(name).write_text(text)
         hosts["cp3"].kubelet.pause()
         hosts["cp3"].kubelet.kill_all()
-        answer = json.loads(Laptop(tmp_path, "cp1").run("doctor", *SKIPPED, "--quiet", "-o", "json").stdout)
-    assert "sudo /usr/local/bin/backstay doctor" in answer["next_command"]
+        laptop, advice = Laptop(tmp_path, "cp1"), list[str]()
+
+        def names_doctor() -> bool:
+            """If cp3 was the leader, the advice is about the API server until the others have elected a new one."""
+            answer = json.loads(laptop.run("doctor", *SKIPPED, "--quiet", "-o", "json").stdout)
+            advice.append(answer["next_command"])
+            return "backstay doctor" in advice[-1]
+
+        hosts["cp1"].wait_for(names_doctor, "the advice does not lead to cp3")
+    assert "sudo /usr/local/bin/backstay doctor" in advice[-1]
 
 
 def copy_peer_certificate(source: ControlPlane, target: ControlPlane) -> None:

@@ -243,7 +243,7 @@ def one_run(hosts: Elections, chance: random.Random, counts: Counter[str], told:
         )
         counts["killed" if status == DEAD else "done" if status == 0 else "refused"] += 1
         if status == 0 and "survivor" in said:
-            lines[name].append(json.loads(said)["survivor"])
+            lines[name].append(json.loads(said.splitlines()[-1])["survivor"])
         return status
 
     def others(name: str, *, all_lines: bool = True) -> list[str]:
