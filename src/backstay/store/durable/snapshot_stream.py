@@ -9,11 +9,14 @@ finishes the compaction.
 
 from __future__ import annotations
 
+import mmap
 import os
+from collections import deque
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from backstay.durable import Buffers
 from backstay.store.durable.base_extension import plan_addition
 from backstay.store.durable.open import DurableStore
 
@@ -43,6 +46,27 @@ class WholeFile(NamedTuple):
     pieces: Iterator[bytes]
 
 
+class _PageQueue:
+    """Pages that wait for a client, in memory that the system gets back as soon as they are sent.
+
+    On the heap, they would stay for good with the thread that has made them: glibc does not shrink the heap of an idle thread.
+    """
+
+    def __init__(self) -> None:
+        self._pieces: deque[mmap.mmap] = deque()
+
+    def add(self, buffers: Buffers) -> None:
+        if data := b"".join(buffers):
+            self._pieces.append(mmap.mmap(-1, len(data), flags=mmap.MAP_PRIVATE))
+            self._pieces[-1].write(data)
+
+    def take_all(self) -> Iterator[bytes]:
+        while self._pieces:
+            with self._pieces.popleft() as piece:
+                data = piece[:]
+            yield data
+
+
 def plan_whole_file(store: DurableStore, base: BaseFile) -> Callable[[], WholeFile]:
     """Plan a file with the present content of the store; `base` is the file of `store.database`.
 
@@ -55,13 +79,13 @@ def plan_whole_file(store: DurableStore, base: BaseFile) -> Callable[[], WholeFi
     def make() -> WholeFile:
         # Wait until everything in the file is durable: a power cut must not undo writes that are in a client's snapshot.
         store.journal.append([])
-        new_pages: list[bytes] = []
-        grown = addition.write(database, new_pages.extend)
+        new_pages = _PageQueue()
+        grown = addition.write(database, new_pages.add)
 
         def pieces() -> Iterator[bytes]:
             yield grown.meta_pages
             yield from base.pieces(len(grown.meta_pages), database.data_size)
-            yield from new_pages
+            yield from new_pages.take_all()
 
         return WholeFile(grown.size, pieces())
 
