@@ -388,6 +388,8 @@ class Handover:
                 second.start()
                 promote = ("member", "promote", f"{json.loads(added.stdout)['member']['ID']:x}")
                 wait_until(lambda: first.etcdctl(*promote, check=False).returncode == 0, "the promotion")
+                # The second member refuses calls as a learner until it has applied the promotion itself.
+                wait_until(lambda: second.etcdctl("get", "any", check=False).returncode == 0, "its first read")
                 return stack.enter_context(connected(second))
 
             return carry_on(stack.enter_context(connected(first)), join)
