@@ -42,6 +42,7 @@ from tests.support.backups.followed_cluster import (
 from tests.support.backups.sample_repository import SampleRepository
 from tests.support.etcd.etcd_process import EtcdCluster, EtcdProcess, StartEtcd
 from tests.support.harness.peers import Peer
+from tests.support.harness.suspension import suspend
 
 
 @pytest.fixture
@@ -281,7 +282,7 @@ def test_a_member_that_slept_leaves_out_nothing(newest_peer: Peer, tmp_path: Pat
         with client_of(other) as client, followed(repository, state, cluster.endpoints, tmp_path) as following:
             write(client, b"0")
             following.until(lambda status: status.known is not None)
-            os.kill(sleeper.pid, signal.SIGSTOP)
+            suspend(sleeper.pid)
             try:
                 revisions = write(client, *(b"%d" % number for number in range(400)))
             finally:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,6 +13,7 @@ from backstay.host import LocalHost
 from backstay.resolve import clusters
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
+from tests.support.harness.suspension import suspend
 from tests.support.samples import golden
 
 KILLED = (
@@ -45,7 +44,7 @@ def suspended_etcd(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     with EtcdProcess(peers.newest(), data) as etcd:
         _write_unit(root, etcd.peer, etcd.endpoint)
         assert etcd.pid is not None
-        os.kill(etcd.pid, signal.SIGSTOP)
+        suspend(etcd.pid)
         try:
             yield
         finally:

@@ -15,6 +15,7 @@ from tests.game_day.cases import Accident
 from tests.game_day.cluster import Cluster, Disk, other_etcd
 from tests.game_day.ledger import EMPTY, LARGE_BYTES, State
 from tests.game_day.shell import STATE
+from tests.support.harness.suspension import suspend
 from tests.support.hosts.kubelet import DATA
 from tests.support.hosts.supervised_hosts import Host
 
@@ -35,7 +36,7 @@ class Accidents:
             _save(client, self._attic / "old.db")
         for host in cluster.hosts:
             assert host.process is not None
-            host.process.send_signal(signal.SIGSTOP)
+            suspend(host.process.pid)
             _copy(host.data, self._attic / host.name)
             host.process.send_signal(signal.SIGCONT)
 
@@ -44,7 +45,7 @@ class Accidents:
         self._in_snapshot = self._cluster.last_served
         for host in self._cluster.hosts:
             assert host.process is not None
-            host.process.send_signal(signal.SIGSTOP)
+            suspend(host.process.pid)
             _copy(host.data, self._attic / f"{host.name}.data")
             _copy(host.root / STATE, self._attic / f"{host.name}.state")
             host.process.send_signal(signal.SIGCONT)

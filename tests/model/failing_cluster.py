@@ -14,6 +14,7 @@ from pathlib import Path
 from backstay.runtime.closeable import Closing
 from tests.support.etcd.etcd_process import CHEAP_PASSWORDS, EtcdProcess, free_ports
 from tests.support.harness.peers import Peer
+from tests.support.harness.suspension import suspend
 
 FAULTS = ("kill", "freeze", "cut off")
 ROOT = "--user=root:secret"
@@ -78,7 +79,7 @@ class FailingCluster(Closing):
         if fault == "kill":
             member.kill()
         elif fault == "freeze":
-            os.kill(member.pid, signal.SIGSTOP)
+            suspend(member.pid)
         else:
             self._cut_off.add(self._urls[number])
         yield

@@ -17,6 +17,7 @@ from backstay.errors import BackstayError
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.services.maintenance import Maintenance
 from backstay.runtime.clock import SystemClock
+from tests.support.harness.suspension import suspend
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.hosts.three_hosts import Hosts, command
 from tests.support.server.acknowledged import writing
@@ -61,7 +62,7 @@ def test_a_member_that_takes_longer_than_the_client_waits_stops_the_round(
     defragment = Maintenance.defragment
 
     def stall(maintenance: Maintenance, *, timeout_seconds: float) -> object:
-        process.send_signal(signal.SIGSTOP)
+        suspend(process.pid)
         return defragment(maintenance, timeout_seconds=timeout_seconds)
 
     monkeypatch.setattr(Maintenance, "defragment", stall)
