@@ -177,6 +177,34 @@ def test_a_recovery_that_was_undone_by_hand_is_not_resumed(laptop: Laptop, tmp_p
         assert laptop.error("recover", "--resume")["code"] == "recovery-absent"
 
 
+def test_a_resumed_recovery_stops_nothing_behind_a_new_firewall(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+    snapshot, confirmed = save(hosts["cp1"], tmp_path / "etcd.db"), ("recover", "--yes", "--cluster-name", "cp1")
+    assert laptop.run(*confirmed, "--from", f"cp1:{snapshot}", KILL="cp2:store_plan").returncode == -9
+    processes = [plane.kubelet.process("etcd") for plane in hosts]
+    for url in (hosts["cp1"].peer_url, hosts["cp1"].endpoint):
+        laptop.block("cp3", url)
+        refusal = laptop.error(*confirmed, "--resume")
+        assert refusal["code"] == "start-prevented" and url in refusal["why"]
+        laptop.install_backstay()
+    assert [plane.kubelet.process("etcd") for plane in hosts] == processes
+    laptop.json(*confirmed, "--resume")
+    assert hosts.voters() == EVERYBODY
+
+
+def test_gone_members_that_return_during_the_question_leave_no_open_recovery(hosts: Hosts, laptop: Laptop) -> None:
+    hosts.same_everywhere()
+    for plane in hosts:
+        halt(plane)
+    laptop.hosts = "cp1"
+    with laptop.start("recover", "--gone", "cp2", "--gone", "cp3") as command:
+        assert any("new cluster" in line for line in command.stderr)
+        hosts.power_on("cp2", "cp3")
+        retried(lambda: fill(hosts["cp2"], 1))
+        _, said = command.communicate("y\n")
+    assert "runs again, so nothing was changed" in " ".join(said.split())
+    assert laptop.error("recover", "--resume")["code"] == "recovery-absent"
+
+
 STEPS = ("cp2:join", "cp1:bootstrap", "cp3:stand_by", "cp2:store_plan", "cp3:join", "cp1:back_up", "cp3:record_event")
 STEPS_BACK = ("cp2:restore_old_state", "cp1:stop_new_member", "cp3:record_event")
 INTERRUPTIONS = list(itertools.product(("CUT", "KILL"), STEPS, ("--rollback", "--resume")))

@@ -13,6 +13,13 @@ from tests.support.hosts import ssh_stand_in
 
 PATIENCE_SECONDS = 600
 _WATCHED_BACKSTAY = Path(__file__).with_name("laptop_disk.py")
+_BEHIND_A_FIREWALL = """
+from backstay.__main__ import main
+from tests.support.faults.firewall import firewall
+
+with firewall({urls!r}):
+    main()
+"""
 
 
 class Laptop:
@@ -41,6 +48,13 @@ class Laptop:
         python = shlex.join(["env", *settings, sys.executable])
         on_laptop = f'case "$*" in *--hosts=*) exec {python} -P {shlex.quote(str(_WATCHED_BACKSTAY))} "$@";; esac\n'
         self.install("backstay", f'{"" if source else on_laptop}exec {python} -m backstay "$@"')
+
+    def block(self, host: str, *urls: str) -> None:
+        """Refuse the connections of backstay on `host` to these `urls`, until `install_backstay`."""
+        settings = [f"PYTHONPYCACHEPREFIX={sys.pycache_prefix or ''}", f"PYTHONPATH={Path(__file__).parents[3]}"]
+        blocked = shlex.join(["env", *settings, sys.executable, "-c", _BEHIND_A_FIREWALL.format(urls=urls)])
+        usual = (self.home / "bin/backstay").read_text()
+        self.install("backstay", f'case "$BACKSTAY_HOST_ROOT" in */{host}) exec {blocked} "$@";; esac\n{usual}')
 
     def start(self, *words: str | Path, **variables: str) -> subprocess.Popen[str]:
         """Begin `backstay WORDS --hosts ...`."""

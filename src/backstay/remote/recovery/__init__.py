@@ -5,6 +5,7 @@ On the administrator's machine:
     observer    asks all hosts, and makes the state for the verdict
     planner     turns the verdict into the `plan`; `refusals` has the errors for the other verdicts
     driver      carries the plan out, resumes it, or rolls it back
+    connections tries the network for both, before a member is stopped
 
 On each host:
 

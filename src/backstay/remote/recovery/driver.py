@@ -20,12 +20,14 @@ from backstay.errors.suggest import OWN, Command, advice, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host.plan import ID_FORMAT
+from backstay.recover.host.reachability import refuse_unreachable
 from backstay.recover.rollback import RollbackLoss
 from backstay.recover.states import Event, State
 from backstay.recover.votes import seconds_of
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
+from backstay.remote.recovery.connections import blocked_connections
 from backstay.remote.recovery.inspection import is_serving, read_files_of_member
 from backstay.remote.recovery.journal import (
     HostProgress,
@@ -121,7 +123,10 @@ class Driver:
         return plan
 
     def plan_to_resume(self) -> ClusterPlan:
-        """The last plan. If it is finished, `recover` only repeats its report. Raises `RECOVERY_ABSENT`, `RECOVERY_UNFINISHED`."""
+        """The last plan. If it is finished, `recover` only repeats its report.
+
+        Raises `RECOVERY_ABSENT`, `RECOVERY_UNFINISHED` and `START_PREVENTED`.
+        """
         if self._state is State.ROLLING_BACK:
             raise errors.RECOVERY_UNFINISHED.error(
                 f"the rollback of {self._last_id} is not finished", next_step=self._resume_advice()
@@ -134,7 +139,9 @@ class Driver:
                 f"the recovery {plan.id} is finished, and {waiting[0]} no longer has its result",
                 next_step=f"make a new plan: `{self._command(Command(''))}`",
             )
-        serving = self._serving([name for name in waiting if not self._parts[name].is_new], seconds=0.0)
+        to_replace = [name for name in waiting if not self._parts[name].is_new]
+        self._refuse_blocked_connections(to_replace)
+        serving = self._serving(to_replace, seconds=0.0)
         # Members that still serve may have got writes of which nobody knew at the confirmation.
         return replace(plan, replaces_serving=tuple(self._parts[name].member for name in serving))
 
@@ -198,6 +205,18 @@ class Driver:
         if not self._request.skip_preflight and (skew := self._hosts.clock_problem()) is not None:
             raise skew
 
+    def _refuse_blocked_connections(self, to_replace: Sequence[str]) -> None:
+        """Try the connections again if a member still has to be stopped: the network may have changed since the plan was made."""
+        members = self._read_members(to_replace)
+        if any(member.is_running for member in members):
+            urls = {member.host: member.url for member in members}
+            obstacles = blocked_connections(self._hosts, self._parts, urls, self._request.data_dir)
+            refuse_unreachable(obstacles, skip=self._request.skip_preflight)
+
+    def _read_members(self, names: Sequence[str]) -> Members:
+        found = self._hosts.run(lambda host: host.call(read_files_of_member, self._request.public, host.name), names)
+        return tuple(found.values())
+
     def _must_end_first(self) -> bool:
         """Whether the last plan has stopped the old cluster, and can still be resumed or rolled back."""
         if self._state not in (State.RUNNING, State.ROLLING_BACK):
@@ -235,8 +254,7 @@ class Driver:
         """Stop all members, those without data first. Returns the vote of each."""
         request, votes = self._request.public, dict[str, Survivor]()
         names = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
-        members = self._hosts.run(lambda host: host.call(read_files_of_member, request, host.name), names)
-        *earlier, last = stop_order(members.values()) or [()]
+        *earlier, last = stop_order(self._read_members(names)) or [()]
 
         def stop(group: Members) -> None:
             votes.update(self._hosts.run(lambda host: host.call(steps.stand_by, request), [one.host for one in group]))

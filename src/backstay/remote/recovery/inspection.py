@@ -20,7 +20,6 @@ from backstay.recover.bootstrap.survivors import (
     IN_USE,
     Survivor,
     look,
-    read_raft_log,
     wal_directory_of,
     why_log_may_be_cut,
 )
@@ -143,10 +142,10 @@ def has_gone_back(session: Session, request: Request, stamp: DataStamp, revision
 
 
 def read_files_of_member(session: Session, request: Request, name: str) -> MemberState:
-    """The member with the end of its log and its revision, as its files have them now. Its status is not examined."""
+    """The member as its files have it now. Its etcd is not asked, so one that serves is only known to run."""
     facts = this_host(session, request).facts()
-    log, revision = read_raft_log(files_of_member(facts.etcd)), stored(facts.data_directory).revision
-    return MemberState(host=name, name=facts.cluster_name, status=Status.STOPPED, log=log, revision=revision)
+    own = read_own_member(facts.etcd, files_of_member(facts.etcd))
+    return replace(own, host=name, url=facts.join_url, revision=stored(facts.data_directory).revision)
 
 
 def read_log_end(session: Session, request: Request) -> EntryId:

@@ -20,14 +20,14 @@ from backstay.history.heads import KnownState
 from backstay.host.member.interface import Obstacle
 from backstay.recover import RecoverPlan
 from backstay.recover.data_stamp import data_has_changed
-from backstay.recover.host.reachability import OPEN_THE_PORTS, find_obstacles, refuse_unreachable
+from backstay.recover.host.reachability import find_obstacles, refuse_unreachable
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.choice import Ask, source_unclear
 from backstay.recover.sources.inventory import describe
 from backstay.recover.sources.reader import LOCKED
 from backstay.remote.hosts import Hosts
-from backstay.remote.links import find_blocked_links
-from backstay.remote.recovery.inspection import Role, has_changed, has_gone_back, is_serving
+from backstay.remote.recovery.connections import blocked_connections
+from backstay.remote.recovery.inspection import Role, ask_members, has_changed, has_gone_back, is_serving
 from backstay.remote.recovery.observer import Observation, is_entry_of, observe_members, with_sources
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
 from backstay.remote.recovery.preview import Preview, preview_bootstrap, preview_host, read_files
@@ -83,7 +83,7 @@ class Planner:
     def refuse_changes(self, plan: ClusterPlan) -> None:
         """Observe again, because facts age while a person reads the `plan`.
 
-        Raises `RECOVERY_OVERTAKEN` if a member has begun to serve, or has other data. Raises `START_PREVENTED` for the network.
+        Raises `RECOVERY_OVERTAKEN` if a member has returned or has other data, and `START_PREVENTED` for the network.
         """
         request, state, seen = self._request.public, self._seen.state, self._seen.hosts
         down = [member.host for member in self._seen.having(Role.MEMBER) if not member.serves]
@@ -93,6 +93,7 @@ class Planner:
                 f"etcd on {', '.join(back)} serves again, so nothing was changed",
                 next_step="run the same command again",
             )
+        self._refuse_returned_members(plan)
         replaced = [part.host for part in plan.doing(Action.BOOTSTRAP, Action.JOIN) if not part.is_new]
         answers = self._hosts.run(
             lambda host: host.call(has_changed, request, seen[host.name].stamp, state.is_empty(seen[host.name].member)),
@@ -106,6 +107,20 @@ class Planner:
         if changed := [name for name, is_changed in answers.items() if is_changed]:
             raise data_has_changed(", ".join(changed))
         refuse_unreachable(self._blocked_connections(plan), skip=request.skip_preflight)
+
+    def _refuse_returned_members(self, plan: ClusterPlan) -> None:
+        """Raise `RECOVERY_OVERTAKEN` if a member of --gone runs again. The founder would refuse that too, but after the stop."""
+        present = self._seen.having(Role.MEMBER, Role.NEW)
+        for founder in plan.doing(Action.BOOTSTRAP):
+            listed = self._seen.hosts[founder.host].member.lists
+            absent = (entry for entry in listed if not any(is_entry_of(entry, one) for one in present))
+            gone = tuple(entry for entry in absent if name_of(entry) in plan.gone)
+            answers = self._hosts[founder.host].call(ask_members, self._request.public, gone) if gone else ()
+            if back := tuple(member for member in answers if member.is_running):
+                raise errors.RECOVERY_OVERTAKEN.error(
+                    f"etcd on {description.names_of(back)} runs again, so nothing was changed",
+                    next_step="run the command again, with that host in --hosts instead of --gone",
+                )
 
     # Observe and decide
 
@@ -263,28 +278,9 @@ class Planner:
         )
 
     def _blocked_connections(self, plan: ClusterPlan) -> list[Obstacle]:
-        """Try the connections that `plan` needs: all members reach each other's peer port, and a joining one their client ports."""
-        parts = plan.doing(Action.BOOTSTRAP, Action.KEEP, Action.JOIN)
-        members = {part.host: self._seen.hosts[part.host].member for part in parts if part.member}
-        joining = [part.host for part in plan.doing(Action.JOIN)]
-        if not joining:
-            return []
-        peers = {name: member.peer_urls for name, member in members.items()}
-        clients = {
-            name: (member.url,)
-            for name, member in members.items()
-            if member.url and not any(needs_tunnel(member.url, other.peer_urls) for other in members.values())
-        }
-        blocked = (
-            find_blocked_links(self._hosts, origins, targets, self._request.data_dir)
-            for origins, targets in ((list(members), peers), (joining, clients))
-        )
-        return [
-            Obstacle(f"{name} cannot connect to {link.host} at {link.url}: {link.why}", OPEN_THE_PORTS)
-            for of_ports in blocked
-            for name, links in of_ports.items()
-            for link in links[:1]
-        ]
+        parts = {part.host: part for part in plan.hosts}
+        urls = {name: host.member.url for name, host in self._seen.hosts.items()}
+        return blocked_connections(self._hosts, parts, urls, self._request.data_dir)
 
     def _plan_of(self, actions: Mapping[str, Action]) -> ClusterPlan:
         rows = (

@@ -1,0 +1,34 @@
+"""The second guard's test of the network: the connections that a plan needs are tried before it stops a member."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from backstay.host.member.interface import Obstacle
+from backstay.recover.host.reachability import OPEN_THE_PORTS
+from backstay.remote.hosts import Hosts
+from backstay.remote.links import find_blocked_links
+from backstay.remote.recovery.plan import Action, PlannedHost
+from backstay.remote.tunnel import needs_tunnel
+
+
+def blocked_connections(
+    hosts: Hosts, parts: Mapping[str, PlannedHost], client_urls: Mapping[str, str], data_dir: Path | None
+) -> list[Obstacle]:
+    """The connections that fail. All members must reach each other's peer port, and a joining one the `client_urls` too."""
+    joining = [name for name, part in parts.items() if part.action is Action.JOIN]
+    if not joining:
+        return []
+    peers = {name: part.peer_urls for name, part in parts.items() if part.member}
+    clients = {
+        name: (url,)
+        for name, url in client_urls.items()
+        if url and not any(needs_tunnel(url, peer_urls) for peer_urls in peers.values())
+    }
+    return [
+        Obstacle(f"{name} cannot connect to {link.host} at {link.url}: {link.why}", OPEN_THE_PORTS)
+        for origins, targets in ((list(peers), peers), (joining, clients))
+        for name, links in find_blocked_links(hosts, origins, targets, data_dir).items()
+        for link in links[:1]
+    ]
