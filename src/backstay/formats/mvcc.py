@@ -173,9 +173,10 @@ def _decode_fields(data: bytes) -> KeyValue:
 
 
 def encode_record(record: Record) -> tuple[bytes, bytes]:
-    """The element of bucket `key` for `record`."""
-    item = KeyValue(record.item.key) if record.revision.tombstone else record.item
-    return encode_revision(record.revision), encode_key_value(item)
+    """The element of bucket `key` for `record`. A tombstone has only the key."""
+    revision, item = record
+    value = protowire.optional_bytes(1, item.key) if revision.tombstone else encode_key_value(item)
+    return encode_revision(revision), value
 
 
 def decode_record(key: bytes, value: bytes) -> Record:
