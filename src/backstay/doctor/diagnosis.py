@@ -108,14 +108,21 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
     has_warnings = worst is not None and worst.severity is Severity.WARNING
     if unhealthy is not None:
         summary = f"These checks have found no cause, but {unhealthy[0].evidence}."
+    elif facts.stored is not None and not _has_verdict(facts):
+        summary = "No error was found in the files. doctor has not checked whether etcd runs."
     else:
         summary = "Nothing is broken; see the warnings." if has_warnings else "Nothing is wrong."
     return Diagnosis(NONE, summary, findings, next_command=explain if has_warnings else NO_COMMAND)
 
 
+def _has_verdict(facts: Facts) -> bool:
+    """Files alone do not show whether a cluster is healthy."""
+    return facts.installation is not None or facts.live is not None
+
+
 def _unhealthy_clusters(facts: Facts) -> Iterator[tuple[Finding, Decision]]:
-    """A finding and its advice for each etcd of this host whose verdict is not "healthy". Files alone have no verdict."""
-    if facts.installation is not None or facts.live is not None:
+    """A finding and its advice for each etcd of this host whose verdict is not "healthy"."""
+    if _has_verdict(facts):
         verdict = decide(state := state_of(facts))
         if (severity := _severity_of(verdict)) is not None:
             evidence = ": ".join(filter(None, (describe(verdict), describe_links(state.members))))

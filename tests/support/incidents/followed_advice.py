@@ -34,6 +34,7 @@ _READS = re.compile(
 _ABOUT_ALL_DATA = re.compile(
     r"\b(each|every|all|other) (host|member)s?\b[^.;]*\b(move|remove|delete|wipe)\b[^.;]*\bdata"
 )
+_ALL_CLEAR = re.compile(r"Nothing is (wrong|broken)")
 _VALUE = re.compile(rb"acknowledged-\d{3}")
 _CHANGED_BY_ETCD = re.compile(r"^(run|var/log|var/lib/backstay|etcd\.log)|-json\.log$|/(snap|wal|log|\.touch)(/|$)")
 
@@ -52,6 +53,7 @@ class Administrator:
     def follow(self) -> str:
         """Type NEXT until nothing is left to type. Returns `healthy`, `repaired`, `decision` or `refused`."""
         typed: list[str] = []
+        self._ask_about_files()
         while True:
             host, report, line = self._ask_around()
             if not changes_something(line):
@@ -69,6 +71,15 @@ class Administrator:
 
     def _require(self, condition: bool, harm: str) -> None:
         assert condition, "\n".join([f"{self._incident}: {harm}", *self.steps])
+
+    def _ask_about_files(self) -> None:
+        """The files of a dead etcd may be sound, but that is no all-clear for the etcd."""
+        host = self._site.subject
+        if not self._incident.faults or host.served() is not None:
+            return
+        for option, path in (("--data-dir", host.plane.path("/var/lib/etcd")), ("--snapshot", self._site.backup)):
+            said = host.backstay(*DOCTOR, option, str(path)).out
+            self._require(not _ALL_CLEAR.search(said), f"doctor {option} calls a dead etcd all right")
 
     def _ask_around(self) -> tuple[Host, Report, str]:
         """Ask doctor on the subject, and on each host that NEXT sends us to. Returns the last host, its report and its NEXT."""
