@@ -10,6 +10,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.doctor import recovery, service
+from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts, OtherStore, StoredFacts
 from backstay.doctor.repairs.settings import Draft, whole_path
 from backstay.doctor.repairs.steps import CopyFromContainer, Move, Repair, RestartUnit, WriteFile, text_of
@@ -17,7 +18,7 @@ from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects import disk
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, advice, suggest
+from backstay.errors.suggest import OWN, ROUTINE, advice, suggest
 from backstay.errors.unknown import known
 from backstay.formats import data_directory, startup_check
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
@@ -28,6 +29,7 @@ from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
 from backstay.recover.bootstrap.survivors import NO_LOG
 from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED
 from backstay.snapshot.opened.downloads import shown
+from backstay.verdict.membership import serve_together
 from backstay.verdict.state import FIRST_REVISION
 
 DATABASE_DAMAGED = declare(
@@ -85,6 +87,7 @@ DAMAGE = (
 )
 
 _USUAL_DIRECTORY = "/var/lib/etcd"
+_SNAPSHOTS = "/var/lib/backstay/snapshots/"
 _MOUNT_PATH = re.compile(r"""mountPath["']?: *["']?([^\s"',}]+)""")
 _STOP_FIRST = "to check the files, stop etcd, then run `sudo backstay doctor` again"
 
@@ -128,7 +131,8 @@ def directories(facts: Facts) -> Iterator[Finding]:
     if etcd is not None and (facts.etcd_processes or etcd.kind is not InstallationKind.CONTAINER):
         for name in {"data-dir", "wal-dir"}.intersection(etcd.unmounted):
             origin = f"--{name}={etcd.flags[name]}" if name in etcd.flags else f"the default of --{name}"
-            yield DATA_UNMOUNTED.at(str(etcd.found_in), f"no directory of the host is mounted at {origin}")
+            evidence = f"no directory of the host is mounted at {origin}"
+            yield DATA_UNMOUNTED.at(str(etcd.found_in), evidence, remedy=_advice_to_keep_container(facts))
     if (other := _store_with_the_data(facts)) is not None:
         here = f"is at revision {facts.revision}" if facts.revision else "has no data"
         evidence = f"this directory {here}, but {other.directory} is at revision {other.revision}"
@@ -140,6 +144,26 @@ def directories(facts: Facts) -> Iterator[Finding]:
         yield LOG_ELSEWHERE.at(
             str(facts.stored.other_log), "this write-ahead log has newer entries than the log that etcd uses"
         )
+
+
+def _advice_to_keep_container(facts: Facts) -> str:
+    """A new container is empty, and can only join a majority. So this is the remedy until the others are seen to be one.
+
+    Empty if this member has nothing to lose, or is the only one.
+    """
+    own, *others = state_of(facts).members
+    voters = [other for other in others if not other.is_learner]
+    if not own.is_running or own.is_learner or facts.is_empty is True or not voters:
+        return ""
+    missing = [other.name for other in voters if not (other.serves and serve_together(own, other))]
+    if 2 * (len(voters) - len(missing)) > len(voters) + 1:
+        return ""
+    first = f"Check {', '.join(missing)}, and replace each member that has lost its data" if missing else "Add a member"
+    return advice(
+        "do not restart or replace this container yet: the other members may have no quorum without it. Run "
+        "`sudo backstay snapshot save FILE`. {}; give every new member a volume. Correct this container last",
+        first,
+    )
 
 
 def _store_with_the_data(facts: Facts) -> OtherStore | None:
@@ -296,8 +320,9 @@ def data_unmounted(facts: Facts, proof: Finding) -> Advice:
         )
         return replace(advice, is_requested=True) if isinstance(advice, Repair) else advice
     if facts.serves and facts.newest_backup is None:
+        create = suggest(ROUTINE, "sudo mkdir -p {}", _SNAPSHOTS)
         return suggest(
-            OWN, "sudo backstay snapshot save /var/lib/backstay/snapshots/", note="do this before the container ends"
+            OWN, "{} && sudo backstay snapshot save {}", create, _SNAPSHOTS, note="do this before the container ends"
         )
     return service.by_hand(facts, proof)
 
