@@ -341,9 +341,9 @@ def closed_to_etcd(facts: Facts, proof: Finding) -> Advice:
     ids = ids_of(facts.root, etcd.user, etcd.group) if etcd is not None and facts.closed else None
     if ids is None:
         denied = _DENIED.search(proof.evidence)
-        return Decision(
-            proof.remedy, suggest(READ_ONLY, "sudo ls -ldZ {}", denied[1] if denied else facts.data_dir or "/")
-        )
+        # etcd tests a directory by creating `.touch` in it. After a refusal, that file does not exist.
+        path = denied[1].removesuffix(".touch") if denied else facts.data_dir or "/"
+        return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -ldZ {}", path))
     return service.repair(
         facts, proof, "give etcd's files to its user", *(_opened(closed, *ids) for closed in facts.closed)
     )
