@@ -98,6 +98,13 @@ def test_settings_that_the_template_does_not_show_are_refused(pods: SimulatedSta
     assert pods.run("recover", "--yes")[1]["code"] == "layout-unsupported"
 
 
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+@pytest.mark.parametrize("command", ["doctor", "recover"])
+def test_a_pod_without_an_address_is_refused(pods: SimulatedStatefulSet, command: str) -> None:
+    pods.container["command"] = ["etcd", "--initial-advertise-peer-urls=http://localhost:2380"]
+    assert "serviceName" in str(pods.run(command)[1])
+
+
 @pytest.mark.parametrize("kill", ["", "etcd-1:adding this member"])
 def test_one_bad_member_joins_while_the_others_serve(pods: SimulatedStatefulSet, kill: str) -> None:
     with pods.crashed():

@@ -19,7 +19,10 @@ FILE = "/var/lib/backstay/pod.json"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodSettings:
-    """`address` is the pod's name in the DNS of the cluster. `aliases` are the endpoints by which backstay.toml knows its etcd."""
+    """`address` is the pod's name in the DNS of the cluster, if it has one.
+
+    `aliases` are the endpoints by which backstay.toml knows its etcd.
+    """
 
     address: str
     image: str
@@ -41,6 +44,8 @@ def _own_url(etcd: Installation, address: str) -> str:
     """A pod often advertises its Service too, which leads to any member. Its peer URL always leads to the pod itself."""
     peer = urlsplit(etcd.flags.get("initial-advertise-peer-urls", "").partition(",")[0]).hostname or ""
     host = address if peer in (*etcd_flags.LOOPBACK, *etcd_flags.EVERYWHERE) else peer
+    if not host:
+        raise ValueError("the pod has no name in DNS, because the StatefulSet has no serviceName")
     endpoints = [Endpoint.parse(url) for url in etcd.client_urls]
     outside = min(
         endpoints, key=lambda endpoint: (endpoint.is_unix, endpoint.host != host, endpoint.host in etcd_flags.LOOPBACK)

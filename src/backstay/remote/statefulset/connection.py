@@ -293,10 +293,11 @@ class _Connector:
         etcd, claims = self._set.container, self._set.claims_of(name)
         others = set(self._set.pod_names) - {name}
         endpoints = self._job.cronjob.endpoints if self._job.cronjob else ()
+        service = text(self._set.manifest, "spec", "serviceName")
         return PodDescription(
             name=name,
             statefulset=self._target.option,
-            address=f"{name}.{text(self._set.manifest, 'spec', 'serviceName')}.{self._set.namespace}.svc",
+            address=f"{name}.{service}.{self._set.namespace}.svc" if service else "",
             image=etcd["image"],
             words=words_of(etcd),
             volumes=tuple(mount["mountPath"] for mount in mappings(etcd, "volumeMounts") if mount["name"] in claims),
