@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 import json
+import random
 import re
 import shlex
 import socket
@@ -95,6 +97,48 @@ def test_a_label_brings_the_claims_of_all_former_replicas_and_the_pull_secret_an
         "pull",
     }
     assert [lack["name"] for lack in report["lacks"]] == ["nowhere", "read"]
+
+
+@pytest.mark.parametrize("moves", [False, True])
+@pytest.mark.parametrize("selection", ["-n shop", "deployment/db -n shop", "-l release=orders", "sa/api -n shop"])
+def test_the_advice_brings_back_every_binding_of_an_account_and_no_other(
+    selection: str, moves: bool, server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: Capture
+) -> None:
+    """Generates each place of a binding with each form of its subject, for the account and for a namesake."""
+    chance = random.Random(f"{selection} {moves}")
+    other = made("Namespace", "other")
+    bindings, present, expected = [], [], set()
+    for place, home, kind in itertools.product(
+        ("shop", "other", ""), ("shop", "other"), ("ServiceAccount", "User", "Group")
+    ):
+        subject = {
+            "ServiceAccount": {"name": "api", **({} if home == place else {"namespace": home})},
+            "User": {"name": f"system:serviceaccount:{home}:api"},
+            "Group": {"name": f"system:serviceaccounts:{home}"},
+        }[kind]
+        name = f"{place or 'cluster'}-{home}-{kind.lower()}"
+        binding = made(
+            "RoleBinding" if place else "ClusterRoleBinding",
+            name,
+            RBAC,
+            namespace=place,
+            subjects=[{"kind": kind, **subject}],
+        )
+        bindings.append(binding)
+        if chance.random() < 0.3:
+            present.append(binding)
+        if binding in present or home == "shop" or selection == f"-n {place}":
+            expected.add(name)
+    put_all(etcd, SHOP, other, *present)
+    application = made("ServiceAccount", "api"), workload("Deployment", {"serviceAccountName": "api"})
+    source = backup(tmp_path, OTHER_ROOT if moves else ROOT, SHOP, other, *application, *bindings)
+    assert restore(server, source, *selection.split(), *["--into-other-cluster"] * moves, "-y", "-o", "json") == 0
+    for lack in json.loads(capsys.readouterr().out)["lacks"]:
+        assert not server.find(lack["kind"], lack["name"], lack["namespace"])
+        assert follow(lack["remedy"], tmp_path) == 0
+    for binding in bindings:
+        name, place = binding["metadata"]["name"], binding["metadata"].get("namespace", "")
+        assert bool(server.find(binding["kind"], name, place)) is (name in expected), name
 
 
 def test_an_account_that_exists_is_not_changed_for_one_workload(

@@ -178,25 +178,41 @@ class Lacks:
                 yield Lack(secret, step.reference, _NOWHERE, "")
 
     def _bindings(self, written: list[Step]) -> Iterator[Lack]:
-        """A binding is not restored for one account: it may give rights to others too."""
+        """The missing bindings, in any namespace, of the accounts that are written or that written workloads use.
+
+        A binding is not restored for one account: it may give rights to others too.
+        """
         users = {
+            step.reference: step.reference for step in written if step.identity.group_resource == "serviceaccounts"
+        }
+        users |= {
             account_of(step.identity.namespace, pod): step.reference
             for step in written
             if (pod := pod_of(step.identity, step.stored))
         }
-        places = sorted({account.namespace for account in users})
-        choices = [Choice(self._objects.find("rolebindings"), place) for place in places]
-        choices += [Choice(self._objects.find("clusterrolebindings"))] if users else []
+        accounts = {subject: account for account in users for subject in _subjects_of_account(account)}
+        choices = [Choice(self._objects.find(name)) for name in ("rolebindings", "clusterrolebindings") if users]
         for binding in (obj for choice in choices for obj in self._objects.objects(choice)):
             reference = Reference.to(binding.identity)
             if reference in self._steps or self._wanted.excluded.has(binding.identity):
                 continue
-            for subject in mappings(binding.json, "subjects"):
-                namespace = text(subject, "namespace") or reference.namespace
-                account = Reference("", text(subject, "kind"), namespace, text(subject, "name"))
-                if account in users and self._is_missing(reference):
+            for subject in _subjects_of_binding(binding):
+                if (account := accounts.get(subject)) is not None and self._is_missing(reference):
                     why = f"it gave rights to {account}, and is not selected"
                     yield Lack(reference, users[account], why, self._remedies.by_naming(binding.identity))
 
     def _is_missing(self, reference: Reference) -> bool:
         return is_gone(self._living.referred(reference))
+
+
+def _subjects_of_account(account: Reference) -> Iterator[Reference]:
+    """The ways in which a binding can name an account, except the groups that all accounts of the cluster are in."""
+    yield account
+    yield Reference("", "User", "", f"system:serviceaccount:{account.namespace}:{account.name}")
+    yield Reference("", "Group", "", f"system:serviceaccounts:{account.namespace}")
+
+
+def _subjects_of_binding(binding: KubernetesObject) -> Iterator[Reference]:
+    for subject in mappings(binding.json, "subjects"):
+        kind, namespace = text(subject, "kind"), text(subject, "namespace") or binding.identity.namespace
+        yield Reference("", kind, namespace if kind == "ServiceAccount" else "", text(subject, "name"))
