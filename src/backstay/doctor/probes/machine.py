@@ -66,7 +66,7 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
     selected = found.chosen.data_dir if found.chosen is not None and found.is_selected else None
     if stands_by and (recovery := last_recovery(host, clock, selected)) is not None and recovery.state in ON_STANDBY:
         found = discover(host.root, files=files_of(host, recovery.plan), data_dir=selected)  # with its manifests
-    if found.chosen is None and found.server is None and options is None and (etcd := started_by_hand(host)):
+    if etcd := unmanaged_etcd(found, options, host):
         reason = f"found the etcd of process {etcd.process} at {etcd.endpoint}, which somebody has started by hand"
         found = replace(found, found=(etcd,), chosen=etcd, reasons=(reason,))
         options = ConnectionOptions.of(etcd.client_urls[:1], etcd.credentials)
@@ -190,6 +190,11 @@ def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
     )
     ports = {listener.port for listener in facts.listeners if listener.pid in facts.strangers}
     return all(endpoint in own and endpoint.port in ports for endpoint in options.endpoints)
+
+
+def unmanaged_etcd(found: EtcdHost, options: ConnectionOptions | None, host: Host) -> Installation | None:
+    """The process that `doctor` examines if there is neither an installation nor an address."""
+    return started_by_hand(host) if found.chosen is None and found.server is None and options is None else None
 
 
 def started_by_hand(host: Host) -> Installation | None:

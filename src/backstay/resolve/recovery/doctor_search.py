@@ -13,6 +13,7 @@ from backstay import errors
 from backstay.backup.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
+from backstay.doctor.probes.machine import unmanaged_etcd
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
@@ -82,11 +83,9 @@ def search_for(
         pass
     except errors.BackstayError as problem:
         notes = (*notes, f"the members were not asked: {problem}")
-    places = ConfiguredBackups()
-    if discovery.chosen is not None:
-        places = find_configured_backups(discovery.chosen.client_urls, environment, host)
-    elif connection.endpoints:  # an etcd on another host, whose backups this one may make
-        places = find_configured_backups(connection.endpoints, environment, host)
+    etcd = discovery.chosen or unmanaged_etcd(discovery, options, host)
+    urls = _examined_urls(etcd, connection, options)
+    places = find_configured_backups(urls, environment, host) if etcd or urls else ConfiguredBackups()
     if places.repositories:
         notes = (
             *notes,
@@ -99,7 +98,7 @@ def search_for(
     if places.configuration is not None:
         access = access.of(places.configuration)
     cluster = places.cluster
-    remembered = own_backups(discovery.chosen, access, host, cluster.name if cluster else "")
+    remembered = own_backups(etcd, access, host, cluster.name if cluster else "")
     last_backups = tuple(backups[-1] for backups in remembered) or _before_upgrade(cluster, access)
     if connection.names_etcd and not _reaches(options, discovery.chosen):
         last_backups = ()  # the user has named another etcd
@@ -119,6 +118,15 @@ def search_for(
         counts_since=partial(_counts_since, cluster, access, host),
         read_troubles=partial(_read_troubles, places, last_backups, access, host),
     )
+
+
+def _examined_urls(
+    etcd: Installation | None, connection: ConnectionSettings, options: ConnectionOptions | None
+) -> tuple[str, ...]:
+    """The addresses of the etcd that `doctor` examines, however it was found. This host may make the backups of a remote one."""
+    if etcd is not None:
+        return etcd.client_urls
+    return connection.endpoints or (tuple(map(str, options.endpoints)) if options is not None else ())
 
 
 def _existing(path: Path) -> Path:
