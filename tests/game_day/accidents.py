@@ -12,7 +12,7 @@ from pathlib import Path
 from backstay.etcd import Client
 from tests.game_day.backups import Backups
 from tests.game_day.cases import Accident
-from tests.game_day.cluster import Cluster, Disk, other_etcd
+from tests.game_day.cluster import Cluster, Disk, other_etcd, retried
 from tests.game_day.ledger import EMPTY, LARGE_BYTES, State
 from tests.game_day.shell import STATE
 from tests.support.harness.suspension import suspend
@@ -63,6 +63,11 @@ class Accidents:
                 self._cluster.note(f"  etcd on {off.name} stays off, with its data")
                 off.end_etcd()
                 self._while_down(emptied, self._empty)
+            case "unstarted-member" | "renamed-member":
+                rebuilt, *damaged = victims
+                (self._add_again if accident.kind == "unstarted-member" else self._list_under_old_name)(rebuilt)
+                self._while_down(damaged, self._destroy_database)
+                self._while_down([rebuilt], self._rebuild)
             case "old-disk":
                 self._while_down(victims, self._put_old_disk_back)
             case "reverted-host":
@@ -108,6 +113,36 @@ class Accidents:
         shutil.rmtree(host.data)
         host.data.mkdir(mode=0o700)
         self._cluster.disks[host] = Disk()
+
+    def _add_again(self, host: Host) -> None:
+        """Remove the member and add its peer URL. The cluster lists it without a name until it starts."""
+        host.end_etcd()
+        other = next(other for other in self._cluster.hosts if other is not host)
+
+        def is_replaced() -> bool:  # a request that has timed out may still take effect
+            with other.client() as client:
+                ids = {member.name: member.member_id for member in client.cluster.members().members}
+                if host.name in ids:
+                    client.cluster.remove(ids[host.name])
+                elif "" not in ids:
+                    client.cluster.add((host.plane.peer_url,))
+                return "" in ids
+
+        other.plane.wait_for(lambda: retried(is_replaced), "the member is not added")
+
+    def _list_under_old_name(self, host: Host) -> None:
+        """etcd publishes its name at each start."""
+        host.end_etcd()
+        host.set("name", f"old-{host.name}")
+        host.start()
+        host.wait_serving()
+        host.end_etcd()
+        host.set("name", host.name)
+
+    def _rebuild(self, host: Host) -> None:
+        """With another token, etcd creates a cluster of its own instead of joining."""
+        self._empty(host)
+        host.set("initial-cluster-token", "rebuilt")
 
     def _put_old_disk_back(self, host: Host) -> None:
         shutil.rmtree(host.data)

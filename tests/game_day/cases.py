@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from itertools import product
 
 from tests.support.incidents.generated_incidents import RELEASES
 
@@ -24,6 +25,7 @@ _WEIGHTS = {
 }
 _NEAR = {"absent": 3, "current": 1, "behind": 1, "silent": 1}
 _REPLACE_THE_DATA = ("empty-disk", "old-disk", "etcdutl-restore")
+_REPLACEMENTS = tuple(product(("unstarted-member", "renamed-member"), (2, 1), (True, False)))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -109,6 +111,27 @@ def draw(number: int) -> Case:
     if members > 1:  # with a generator of its own, so that the rest of each case stays
         case = replace(case, firewall=random.Random(-number).choice(("", "", "", "rejects", "drops")))
     return _without_lasting_keys(case, chance) if not has_kubernetes and chance.random() < 0.35 else case
+
+
+def draw_replacement(number: int) -> Case:
+    """A rebuilt host fails to join, and the cluster lists its address without its name. A second victim ends the quorum.
+
+    Any eight cases in a row have each combination of the kind, the victims and --hosts.
+    """
+    kind, victims, types_hosts = _REPLACEMENTS[number % len(_REPLACEMENTS)]
+    chance = random.Random(number)
+    return Case(
+        number=number,
+        release=chance.choice(RELEASES),
+        installation=chance.choice(("pod", "unit")),
+        members=3,
+        has_kubernetes=chance.random() < 0.5,
+        types_hosts=types_hosts,
+        names_only_itself=chance.random() < 0.3,
+        has_backups=chance.random() < 0.5,
+        near="absent",
+        accidents=(Accident(kind=kind, victims=victims),),
+    )
 
 
 def _without_lasting_keys(case: Case, chance: random.Random) -> Case:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.game_day.cases import Accident, Case, draw
+from tests.game_day.cases import Accident, Case, draw, draw_replacement
 from tests.game_day.game import play
 from tests.game_day.program import Program, loaded
 from tests.support.harness.sampling import also_in_integration, few
@@ -21,7 +21,7 @@ from tests.support.samples.released_program import source_of
 
 pytestmark = pytest.mark.timeout(1800)
 
-CASES = 300
+CASES, REPLACEMENTS = 300, 8
 STORIES = {
     "empty-backups": Case(accidents=(Accident(kind="empty-disk", is_noticed=False),)),
     "reinstalled-host": Case(near="absent", accidents=(Accident(kind="lost-host", writes=2, timers_fire=True),)),
@@ -139,6 +139,12 @@ def faults_of(case: Case, program: Program, directory: Path) -> str:
 @pytest.mark.parametrize("number", few(range(CASES), 2), ids="case-{:03}".format)
 def test_a_generated_case_has_no_fault(number: int, program: Program, tmp_path: Path) -> None:
     faults = faults_of(draw(number), program, tmp_path)
+    assert not faults, faults
+
+
+@pytest.mark.parametrize("number", few(range(REPLACEMENTS), 1), ids="replacement-{}".format)
+def test_a_failed_replacement_of_a_member_has_no_fault(number: int, program: Program, tmp_path: Path) -> None:
+    faults = faults_of(draw_replacement(number), program, tmp_path)
     assert not faults, faults
 
 
