@@ -269,6 +269,8 @@ class Facts:
     looked_at: tuple[str, ...] = ()
     options: ConnectionOptions | None = None
     upgrade_to: str = ""
+    examined_hosts: int = 1
+    """How many hosts this command examines."""
     silent_mounts: tuple[Mount, ...] = ()
     blocked: Unknown | None = None
     """Set if the host itself could not be read in time. Then there are no other facts."""

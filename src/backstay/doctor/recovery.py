@@ -120,8 +120,8 @@ def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision
 
 
 def doctor_first(facts: Facts) -> str:
-    """The beginning of advice to look at other hosts; empty if --hosts cannot reach them."""
-    hosts = _all_hosts(facts)
+    """The beginning of advice to look at other hosts; empty if --hosts cannot reach them, or already lists as many."""
+    hosts = _all_hosts(facts) if facts.examined_hosts <= len(facts.peers) else ""
     return advice("`backstay doctor --hosts {}` examines all hosts. Without ssh, ", hosts) if hosts else ""
 
 

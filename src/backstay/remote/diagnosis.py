@@ -92,13 +92,13 @@ class ClusterDiagnosis:
 
 
 def examine_host(
-    session: Session, name: str, checks: tuple[str, ...], login: Login, data_dir: Path | None
+    session: Session, name: str, checks: tuple[str, ...], login: Login, data_dir: Path | None, examined_hosts: int
 ) -> HostDiagnosis:
     """Runs on the host: `doctor` with these checks. Changes nothing."""
     host, environment = session.host, session.environment
     search = partial(search_for, login.settings(environment), data_dir, None, (), host, environment, selects=True)
     try:
-        facts = gather(search, host, session.clock, session.watch())
+        facts = replace(gather(search, host, session.clock, session.watch()), examined_hosts=examined_hosts)
     except BackstayError as problem:
         failure = _failure(name, problem)
         empty = MemberState(host=name, name=name, status=Status.STOPPED, is_examined=True, data=Data.NONE)
@@ -141,7 +141,7 @@ def examine_all(
     """Examine all hosts at once."""
     answers: Mapping[str, HostDiagnosis | BackstayError] = {
         **hosts.unreachable,
-        **hosts.attempt(lambda host: host.call(examine_host, host.name, checks, login, data_dir)),
+        **hosts.attempt(lambda host: host.call(examine_host, host.name, checks, login, data_dir, len(hosts.names))),
     }
     return [_failure(name, row) if isinstance(row := answers[name], BackstayError) else row for name in hosts.names]
 

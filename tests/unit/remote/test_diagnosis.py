@@ -12,12 +12,21 @@ from backstay.errors.unknown import Unknown
 from backstay.remote import diagnosis
 from backstay.verdict.state import BlockedLink
 from tests.support.incidents.cluster_model import Backup, Condition, Store, World, seen_by_hosts
-from tests.support.incidents.doctor_triggers import facts
+from tests.support.incidents.doctor_triggers import TRIGGERS, facts
+from tests.support.incidents.doctor_units import said
+from tests.unit.doctor.healthy import peer
 
 
 def test_a_host_whose_checks_did_not_finish_is_not_called_down() -> None:
     blocked = facts(blocked=Unknown("etcd's files", "no answer in time"))
     assert diagnosis._state_of(blocked) == diagnosis.UNKNOWN
+
+
+@pytest.mark.parametrize("examined", [1, 2, 3, 4])
+def test_the_command_for_all_hosts_is_advised_only_while_a_host_is_left_out(examined: int) -> None:
+    peers = (peer("cp2", "https://10.0.0.2:2379"), peer("cp3", "https://10.0.0.3:2379"))
+    answer = said(replace(TRIGGERS["member-unreachable"](), peers=peers, examined_hosts=examined))
+    assert ("doctor --hosts" in answer.decision) == (examined < 3)
 
 
 @pytest.mark.parametrize(
