@@ -116,7 +116,8 @@ def start_etcd(facts: Facts) -> Advice:
         return facts.units
     if facts.units.get(name) in (UnitState.CHANGING, UnitState.FAILED, *([] if facts.is_pod else [UnitState.ACTIVE])):
         return Decision("correct what the log shows", kubelet_log(facts) if facts.is_pod else etcd_log(facts))
-    start = control(facts.services, "start", _kubelet(facts) if facts.is_pod else name.removesuffix(".service"))
+    unit = _kubelet(facts) if facts.is_pod else name.removesuffix(".service")
+    start = control(facts.services, "start", unit, waits=facts.is_pod or _completes_majority(facts))
     if etcd is not None and not etcd.is_enabled and facts.services is ServiceManager.SYSTEMD:
         enable = suggest(ROUTINE, "sudo systemctl enable {}", name)
         return fragment("{}", start, note=f"systemd does not start it at boot; to change this: {enable}")
@@ -128,8 +129,7 @@ def restart(facts: Facts) -> Advice:
     if facts.is_pod and facts.kubelet_runs:
         return fragment("{}", control(facts.services, "restart", _kubelet(facts)), note="running pods continue to run")
     if facts.kind is InstallationKind.SYSTEMD or facts.server is not None:
-        has_majority = 2 * sum(peer.listens for peer in facts.peers) >= len(facts.peers)
-        return restart_changed(facts.services, unit_of(facts), waits=has_majority)
+        return restart_changed(facts.services, unit_of(facts), waits=_completes_majority(facts))
     return start_etcd(facts)
 
 
@@ -178,6 +178,11 @@ def unit_of(facts: Facts) -> str:
 def has_no_service(facts: Facts) -> bool:
     """Whether this host uses systemd and has a settings file of etcd, but no unit that starts etcd."""
     return facts.kind is InstallationKind.SETTINGS_FILE and facts.services is ServiceManager.SYSTEMD
+
+
+def _completes_majority(facts: Facts) -> bool:
+    """Whether a majority runs once this member has started. Only then does etcd tell systemd that it is ready."""
+    return 2 * sum(peer.listens for peer in facts.peers) >= len(facts.peers)
 
 
 def _kubelet(facts: Facts) -> str:

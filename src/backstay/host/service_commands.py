@@ -34,20 +34,20 @@ def manager_of(root: Path) -> ServiceManager:
     return ServiceManager.SYSTEMD
 
 
-def control(manager: ServiceManager, action: str, service: str) -> Command:
-    """The command that starts, stops or restarts a service; `action` is `start`, `stop` or `restart`."""
+def control(manager: ServiceManager, action: str, service: str, *, waits: bool = True) -> Command:
+    """The command that starts, stops or restarts a service; `action` is `start`, `stop` or `restart`.
+
+    Set `waits` to False if the service cannot become ready yet. systemctl would wait until the start timeout, and then fail.
+    """
     if manager is ServiceManager.SYSTEMD:
-        return suggest(ROUTINE, "sudo systemctl {} {}", action, service)
+        return suggest(ROUTINE, "sudo systemctl {} {}{}", action, Command("" if waits else "--no-block "), service)
     if manager is ServiceManager.OPENRC:
         return suggest(ROUTINE, "sudo rc-service {} {}", _name(service), action)
     return suggest(ROUTINE, "sudo service {} {}", _name(service), action)
 
 
 def restart_changed(manager: ServiceManager, service: str, *, waits: bool = True) -> Command:
-    """The command that restarts a service after a change of its unit file.
-
-    Set `waits` to False if the service cannot become ready yet. systemctl would wait until the start timeout, and then fail.
-    """
+    """The command that restarts a service after a change of its unit file. `waits` is as in `control`."""
     if manager is not ServiceManager.SYSTEMD:
         return control(manager, "restart", service)
     return suggest(

@@ -184,6 +184,12 @@ def test_a_restart_does_not_wait_for_a_majority_that_is_down(tmp_path: Path) -> 
     assert said(replace(of, peers=SILENT)).next_command.endswith("restart --no-block etcd.service")
 
 
+def test_a_start_does_not_wait_for_a_majority_that_is_down(tmp_path: Path) -> None:
+    of = replace(logged(tmp_path), units={"etcd.service": UnitState.INACTIVE})
+    assert "start etcd" in said(of).next_command
+    assert "start --no-block etcd" in said(replace(of, peers=SILENT)).next_command
+
+
 def test_a_member_that_never_started_is_named_also_after_a_restart(tmp_path: Path) -> None:
     new = replace(peer("a9a32275d04758bb", "http://10.0.0.9:2379"), is_unstarted=True)
     found = said(replace(logged(tmp_path), peers=(new,), processes=(ETCD,), stored=None))
