@@ -245,7 +245,7 @@ def _may_have_source(facts: Facts) -> bool:
 
 def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bool) -> Advice:
     """`recover` cannot stop and start this etcd. So write a new directory, and let a person switch to it."""
-    target = Path(f"{facts.data_dir}.restored")
+    target = Path(f"{facts.data_dir or 'etcd'}.restored")
     if target.exists():
         task = f"compare the keys in {target} with what you expect; then stop etcd, and let it use that directory"
         return Decision(task, suggest(OWN, "sudo backstay keys {} --count", target))

@@ -61,7 +61,8 @@ DATA_UNMOUNTED = declare(
     Severity.ERROR,
     "etcd's data exists only inside its container, because the manifest mounts no directory of the host at --data-dir. If the "
     "container is deleted, this member loses all its data.",
-    "first run `sudo backstay snapshot save FILE`. Then correct --data-dir or its volume mount in the manifest; etcd restarts "
+    "first run `sudo backstay snapshot save FILE`. If there are other members, keep this container until they have a quorum "
+    "without it. Then correct --data-dir or its volume mount in the manifest; etcd restarts "
     "without data. If most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If "
     "this is the only member, run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`",
 )
