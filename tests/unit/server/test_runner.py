@@ -218,6 +218,30 @@ def test_a_failed_checkpoint_is_reported_and_retried(running: RunningStore, monk
     running.until(lambda: _base_index(running) >= 30)
 
 
+def test_a_snapshot_is_whole_after_a_checkpoint_that_replaced_the_file_and_then_failed(running: RunningStore) -> None:
+    assert running.runner.store is not None
+    keys = [b"k%02d" % number for number in range(50)]
+
+    def rewrite(value: bytes, call: CallId) -> Reply:
+        for key in keys:
+            running.put(key, value)
+        compaction = rpc.CompactionRequest(revision=running.runner.engine.state.revision)
+        running.handle((Op.COMPACT, CONN, None, compaction.SerializeToString(), NUMBER))
+        running.handle((Op.DEFRAGMENT, CONN, None, b"", call))
+        running.until(lambda: call in running.transport.answered)
+        return running.transport.answered[call]
+
+    assert rewrite(b"old" * 100, CallId(10)) == b""
+    (running.runner.store.member_directory / "snap" / f"{1:016x}-{0:016x}.snap").mkdir()  # cannot be unlinked
+    assert isinstance(rewrite(b"new", CallId(11)), tuple)
+    size, pieces = running.runner.snapshot()()
+    content = b"".join(pieces)
+    assert len(content) == size
+    database = bbolt.open_database(content)
+    assert not bbolt.check_structure(database)
+    assert [item.value for item in load_state(database).read_all(keys)] == [b"new"] * len(keys)
+
+
 def test_an_unexpected_checkpoint_failure_is_reported(running: RunningStore, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise no later checkpoint starts, the log grows without limit, and `defrag` gets no response."""
 

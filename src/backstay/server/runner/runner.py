@@ -291,10 +291,13 @@ class StoreRunner:
         self._checkpointing.start(lambda: self.handler.context.post(self._adopt))
 
     def _adopt(self) -> None:
-        assert self._checkpointing is not None
+        assert self._checkpointing is not None and self.store is not None
+        before = self.store.database
         held = self._checkpointing.finish()
         self._base_size = self._file.stat().st_size
-        self._base_file = BaseFile(self._file)
+        # A failed checkpoint may have replaced the file too. Snapshots need the file from which the store reads.
+        if self.store.database is not before:
+            self._base_file = BaseFile(self._file)
         self._charge_quota()
         self._free(held)
 
