@@ -9,7 +9,7 @@ from backstay.etcd.pb import auth_pb2, election_pb2, lock_pb2
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests, schema
 from backstay.formats.requests import decode_request
-from backstay.server.calls.contract import CallId, Conn, Peer, StreamId
+from backstay.server.calls.contract import Call, CallId, Conn, Peer, StreamId
 from backstay.server.calls.methods import Op
 from backstay.server.runner.bcrypt_passwords import BcryptHashes
 from backstay.text.values import LeaseId
@@ -256,6 +256,20 @@ def test_an_election_is_observed_proclaimed_and_handed_on() -> None:
     assert observed == [b"v1", b"new", b"v2"]
     served.handle((Op.CANCEL, CONN, None, stream, Op.OBSERVE, b""))
     assert served.engine.hub.watcher_count == 0
+
+
+def test_an_observer_is_not_told_of_a_candidate_that_never_led() -> None:
+    served = HandlerWithStore()
+    served.put(b"e/1", b"first")
+    served.put(b"e/2", b"second")
+    stream = served.open(Op.OBSERVE, election_pb2.LeaderRequest(name=b"e"))
+
+    def delete(key: bytes) -> Call:
+        return Op.DELETE_RANGE, CONN, None, rpc.DeleteRangeRequest(key=key).SerializeToString(), CallId(1)
+
+    served.handle(delete(b"e/1"), (Op.PUT, CONN, None, b"e/3", b"never", 0, 0), delete(b"e/3"), delete(b"e/2"))
+    served.put(b"e/4", b"last")
+    assert [each.kv.value for each in served.received(stream, election_pb2.LeaderResponse)] == [b"first", b"last"]
 
 
 def test_an_observer_that_reads_nothing_is_ended_rather_than_kept_for() -> None:

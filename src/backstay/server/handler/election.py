@@ -120,6 +120,8 @@ class _Observer:
     identity: Login
     watched: WatchStream
     leader: bytes = b""
+    read_at: int = 0
+    """The revision at which the leader was last read from the store. Events up to it are out of date."""
 
 
 class Observe(OneRequestStream):
@@ -146,10 +148,12 @@ class Observe(OneRequestStream):
         for is_deletion, item, _ in batch.events:
             if stream not in self._observers:
                 return
+            if item.mod_revision <= observer.read_at:
+                continue
             if (not observer.leader and not is_deletion) or (item.key == observer.leader and not is_deletion):
                 self._tell(stream, item, batch.revision)
             elif item.key == observer.leader:
-                observer.leader = b""
+                observer.leader, observer.read_at = b"", self._context.engine.state.revision
                 try:
                     found = self._queue.first(observer.prefix, observer.identity)
                 except Refused as refused:  # the caller may have lost its permission in the meantime
