@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import pytest
+from google.protobuf.message import Message
 
-from backstay.etcd.pb import auth_pb2
+from backstay.etcd.pb import auth_pb2, election_pb2, lock_pb2
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.server.calls.contract import CallId
 from backstay.server.calls.methods import Op
@@ -62,3 +63,39 @@ def test_a_role_and_a_permission_are_taken_away_by_their_names(served: HandlerWi
         root,
     )
     assert access.users["alice"].roles == ()
+
+
+@pytest.mark.parametrize("op", [Op.LOCK, Op.CAMPAIGN])
+@pytest.mark.parametrize(
+    ("change", "refusal"),
+    [
+        ((Op.AUTH_STATUS, rpc.AuthStatusRequest()), None),
+        ((Op.ROLE_ADD, rpc.AuthRoleAddRequest(name="other")), None),
+        ((Op.ROLE_DELETE, rpc.AuthRoleDeleteRequest(role="few")), "permission denied"),
+        (
+            (Op.USER_CHANGE_PASSWORD, rpc.AuthUserChangePasswordRequest(name="alice", password="b")),
+            "invalid auth token",
+        ),
+    ],
+)
+def test_a_waiting_user_gets_its_turn_unless_it_has_lost_its_access(
+    served: HandlerWithStore, op: Op, change: tuple[Op, Message], refusal: str | None
+) -> None:
+    root = grant_everything_to_root(served)
+    served.put(b"a/1", token=root)
+    asked = lock_pb2.LockRequest(name=b"a") if op is Op.LOCK else election_pb2.CampaignRequest(name=b"a")
+    assert served.handle((op, CONN, log_in(served, "alice", "a"), asked.SerializeToString(), CallId(1))) == [None]
+    served.call(*change, root)
+    served.call(Op.DELETE_RANGE, rpc.DeleteRangeRequest(key=b"a/1"), root)
+    reply = served.transport.answered[CallId(1)]
+    assert reply == (2, f"etcdserver: {refusal}") if refusal else isinstance(reply, bytes)
+
+
+def test_an_observer_goes_on_after_a_change_of_roles(served: HandlerWithStore) -> None:
+    root = grant_everything_to_root(served)
+    served.put(b"a/1", token=root)
+    served.put(b"a/2", token=root)
+    stream = served.open(Op.OBSERVE, election_pb2.LeaderRequest(name=b"a"), root)
+    served.call(Op.ROLE_ADD, rpc.AuthRoleAddRequest(name="other"), root)
+    served.call(Op.DELETE_RANGE, rpc.DeleteRangeRequest(key=b"a/1"), root)
+    assert [each.kv.key for each in served.received(stream, election_pb2.LeaderResponse)] == [b"a/1", b"a/2"]

@@ -123,6 +123,20 @@ class HandlerContext:
         self.transport.post(journalled)
 
 
+class Caller:
+    """The client of a call that waits, while users and roles may change. Creating it and `login` raise `Refused`."""
+
+    def __init__(self, context: HandlerContext, conn: Conn, token: Token) -> None:
+        self._context, self._conn, self._token = context, conn, token
+        self._login = context.identify(conn, token)
+
+    def login(self) -> Login:
+        """The user for the call's next step. After a change of users or roles, the token is checked again."""
+        if self._login.auth_revision != self._context.engine.state.access.revision:
+            self._login = self._context.identify(self._conn, self._token)
+        return self._login
+
+
 def status_of(problem: Refused | FormatError) -> Status:
     """The gRPC status for an error."""
     if isinstance(problem, Refused):

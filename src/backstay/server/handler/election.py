@@ -15,7 +15,7 @@ from backstay.formats.requests import Compare, CompareTarget, Operation
 from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId, Conn, Reply, Status, StreamId, Token
 from backstay.server.calls.methods import Op
-from backstay.server.handler.context import HandlerContext, unknown
+from backstay.server.handler.context import Caller, HandlerContext, unknown
 from backstay.server.handler.lock_queue import LockQueue, QueuePosition
 from backstay.server.handler.response_encoder import encode_pair
 from backstay.server.handler.service import Answer, OneRequestStream, StreamMethod
@@ -49,7 +49,8 @@ class ElectionService:
     def campaign(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
         """Campaign: the answer comes when the caller's key is the oldest."""
         asked = election_pb2.CampaignRequest.FromString(body)
-        identity = self._context.identify(conn, token)
+        caller = Caller(self._context, conn, token)
+        identity = caller.login()
         position = self._queue.join(asked.name, asked.lease, asked.value, identity)
         if position.value is not None and position.value != asked.value:
             put = requests.Put(position.key, asked.value, position.lease)
@@ -65,7 +66,7 @@ class ElectionService:
             else:
                 answered.append(response)
 
-        self._queue.wait(call, position, identity, elected)
+        self._queue.wait(call, position, caller, elected)
         is_waiting = True
         return answered[0] if answered else None
 
@@ -117,7 +118,7 @@ class _Observer:
     """The client of one Observe stream. `leader` is the key of the last leader that was sent to the client."""
 
     prefix: bytes
-    identity: Login
+    caller: Caller
     watched: WatchStream
     leader: bytes = b""
     read_at: int = 0
@@ -135,11 +136,11 @@ class Observe(OneRequestStream):
 
     def opened(self, stream: StreamId, conn: Conn, token: Token, body: bytes) -> None:
         prefix = election_pb2.LeaderRequest.FromString(body).name + b"/"
-        identity = self._context.identify(conn, token)
-        found = self._queue.first(prefix, identity)
+        caller = Caller(self._context, conn, token)
+        found = self._queue.first(prefix, caller.login())
         spec = WatchSpec(prefix, after_prefix(prefix))
         watched = self._watching.watch(spec, lambda batch: self._changed(stream, batch))
-        self._observers[stream] = _Observer(prefix, identity, watched)
+        self._observers[stream] = _Observer(prefix, caller, watched)
         if found is not None:
             self._tell(stream, found, self._context.engine.state.revision)
 
@@ -155,7 +156,7 @@ class Observe(OneRequestStream):
             elif item.key == observer.leader:
                 observer.leader, observer.read_at = b"", self._context.engine.state.revision
                 try:
-                    found = self._queue.first(observer.prefix, observer.identity)
+                    found = self._queue.first(observer.prefix, observer.caller.login())
                 except Refused as refused:  # the caller may have lost its permission in the meantime
                     self.cancelled(stream)
                     self._context.transport.finish(stream, status_codes.UNKNOWN, refused.refusal.text)

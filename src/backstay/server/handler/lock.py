@@ -9,11 +9,11 @@ from backstay.formats import requests
 from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId, Conn, Reply, Status, Token
 from backstay.server.calls.methods import Op
-from backstay.server.handler.context import HandlerContext, unknown
+from backstay.server.handler.context import Caller, HandlerContext, unknown
 from backstay.server.handler.lock_queue import LockQueue, QueuePosition
 from backstay.server.handler.service import Answer, StreamMethod
-from backstay.store.apply.permissions import Login
 from backstay.store.request_errors import Refused
+from backstay.store.responses import RangeAnswer
 
 SESSION_EXPIRED: Status = (status_codes.UNKNOWN, "mutex: session is expired")
 
@@ -30,19 +30,21 @@ class LockService:
     def lock(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
         """Lock: the answer comes when the caller's key is the oldest."""
         asked = lock_pb2.LockRequest.FromString(body)
-        identity = self._context.identify(conn, token)
+        caller = Caller(self._context, conn, token)
+        identity = caller.login()
         position = self._queue.join(asked.name, asked.lease, b"", identity)
         owner = self._queue.first(position.prefix, identity)
         if owner is None or owner.create_revision == position.revision:
             return self._locked(position, position.answered_at)
-        self._queue.wait(call, position, identity, lambda: self._in_front(call, position, identity))
+        self._queue.wait(call, position, caller, lambda: self._in_front(call, position, caller))
         return None
 
-    def _in_front(self, call: CallId, position: QueuePosition, identity: Login) -> None:
+    def _in_front(self, call: CallId, position: QueuePosition, caller: Caller) -> None:
         reply: Reply
         try:
-            revision, item = self._context.engine.get(position.key)
-            reply = self._locked(position, revision) if item is not None else SESSION_EXPIRED
+            own = self._context.execute(requests.Range(position.key), caller.login()).answer
+            assert isinstance(own, RangeAnswer)
+            reply = self._locked(position, own.revision) if own.items else SESSION_EXPIRED
         except Refused as refused:
             reply = status_codes.UNKNOWN, refused.refusal.text
         self._context.transport.answer(call, reply)

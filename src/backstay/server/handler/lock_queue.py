@@ -14,7 +14,7 @@ from backstay.formats.mvcc import KeyValue
 from backstay.formats.requests import Compare, CompareTarget, Operation, SortOrder, SortTarget
 from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId
-from backstay.server.handler.context import HandlerContext
+from backstay.server.handler.context import Caller, HandlerContext
 from backstay.server.handler.watch import Watching
 from backstay.store.apply.permissions import Login
 from backstay.store.request_errors import Refused
@@ -47,7 +47,7 @@ class LockQueue:
     def __init__(self, context: HandlerContext, watching: Watching) -> None:
         self._context = context
         self._watching = watching
-        self._waiting: dict[CallId, tuple[WatchStream, bytes, Login]] = {}
+        self._waiting: dict[CallId, tuple[WatchStream, bytes, Caller]] = {}
 
     def join(self, name: bytes, lease: int, value: bytes, identity: Login) -> QueuePosition:
         """Create the caller's key at the end of the queue, unless the key exists."""
@@ -73,9 +73,9 @@ class LockQueue:
         """The oldest key of the queue."""
         return self._edge(prefix, identity, SortOrder.ASCEND)
 
-    def wait(self, call: CallId, position: QueuePosition, identity: Login, in_front: Callable[[], None]) -> None:
+    def wait(self, call: CallId, position: QueuePosition, caller: Caller, in_front: Callable[[], None]) -> None:
         """Call `in_front` when no older key exists: at once, or later."""
-        older = self._edge(position.prefix, identity, SortOrder.DESCEND, before=position.revision)
+        older = self._edge(position.prefix, caller.login(), SortOrder.DESCEND, before=position.revision)
         if older is None:
             in_front()
             return
@@ -83,19 +83,19 @@ class LockQueue:
         def gone(_: WatchBatch) -> None:
             self._watching.stop(self._waiting.pop(call)[0])
             try:
-                self.wait(call, position, identity, in_front)
+                self.wait(call, position, caller, in_front)
             except Refused as refused:  # the caller may have lost its permission in the meantime
                 self._context.transport.answer(call, (status_codes.UNKNOWN, refused.refusal.text))
 
         watched = self._watching.watch(WatchSpec(older.key, wants_puts=False), gone)
-        self._waiting[call] = watched, position.key, identity
+        self._waiting[call] = watched, position.key, caller
 
     def give_up(self, call: CallId) -> None:
         """Delete the key of a caller that has cancelled its call."""
         if call in self._waiting:
-            watched, key, identity = self._waiting.pop(call)
+            watched, key, caller = self._waiting.pop(call)
             self._watching.stop(watched)
-            self._context.execute(requests.DeleteRange(key), identity)
+            self._context.execute(requests.DeleteRange(key), caller.login())
 
     def _edge(self, prefix: bytes, identity: Login, order: SortOrder, before: int = 0) -> KeyValue | None:
         body = requests.Range(
