@@ -5,16 +5,20 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable
 
+import pytest
+
 from backstay.etcd.pb import kv_pb2
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
 from backstay.formats.requests import Request
-from backstay.server.calls.contract import StreamId
+from backstay.server.calls.contract import IGNORE_VALUE, StreamId
 from backstay.server.calls.methods import Op
 from backstay.server.handler.request_decoder import request_of
 from backstay.store.apply import apply_request
 from backstay.store.key_ranges import key_range
+from backstay.store.watch.hub import MANY_EVENTS
 from tests.unit.server.served import CONN, MEMBER, TERM, HandlerWithStore, grant_everything_to_root, log_in
+from tests.unit.store.encryption.sealed_engines import keys
 
 SLOW = 64 << 20
 
@@ -263,3 +267,45 @@ def test_a_stalled_client_still_learns_that_its_watcher_was_compacted() -> None:
     served.handler.submitted()
     responses = got(served, stream)
     assert [(each.watch_id, each.compact_revision) for each in responses if not each.created] == [(0, 0), (1, 5)]
+
+
+def with_lost_key(puts: int) -> HandlerWithStore:
+    """An encrypted store that cannot decrypt the value of `lost`, which was written after `puts` readable values."""
+    served, old, new = HandlerWithStore(), keys(), keys(b"2" * 32)
+    new.give_up(old.note().probes)
+    served.engine.state.sealing = new
+    for _ in range(puts // 2):
+        pair = [rpc.RequestOp(request_put=rpc.PutRequest(key=key, value=b"readable")) for key in (b"a", b"b")]
+        served.call(Op.TXN, rpc.TxnRequest(success=pair))
+    served.engine.state.sealing = old
+    served.put(b"lost", b"secret")
+    served.engine.state.sealing = new
+    return served
+
+
+@pytest.mark.parametrize("fragment", [False, True])
+@pytest.mark.parametrize(("puts", "start"), [(2, 0), (2, 1), (MANY_EVENTS + 2, 1)], ids=["new", "old", "many"])
+def test_a_watcher_is_cancelled_at_a_value_whose_key_is_lost(puts: int, start: int, fragment: bool) -> None:
+    served = with_lost_key(puts)
+    stream = served.open(Op.WATCH)
+    other = create(served, stream, key=b"later").watch_id
+    own = create(served, stream, key=b"a", range_end=b"z", start_revision=start, fragment=fragment).watch_id
+    served.put(b"lost", bits=IGNORE_VALUE)
+    served.put(b"later", b"readable")
+    responses = got(served, stream)
+    (last,) = (response for response in responses if response.watch_id == own)
+    assert last.canceled and "store-630dcd29" in last.cancel_reason and not last.events
+    assert events(response for response in responses if response.watch_id == other) == ["+later"]
+
+
+@pytest.mark.parametrize("change", ["+lost", "-lost"])
+def test_an_event_lacks_a_previous_value_whose_key_is_lost(change: str) -> None:
+    served = with_lost_key(0)
+    stream = served.open(Op.WATCH)
+    create(served, stream, key=b"lost", prev_kv=True)
+    if change == "+lost":
+        served.put(b"lost", b"new")
+    else:
+        served.call(Op.DELETE_RANGE, rpc.DeleteRangeRequest(key=b"lost"))
+    (response,) = got(served, stream)
+    assert events([response]) == [change] and not response.events[0].HasField("prev_kv")

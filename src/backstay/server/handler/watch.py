@@ -170,6 +170,7 @@ class Watching:
     def hand_out(self) -> None:
         """Send all events that are ready."""
         self._send_all(self._hub.collect())
+        self._report_refused()
         if self._hub.has_more and not self._is_going_on:
             self._is_going_on = True
             self._context.post(self._go_on)
@@ -182,6 +183,14 @@ class Watching:
             if self._context.transport.waiting(stream) < SLOW_BYTES // 2:
                 self._stalled.discard(stream)
                 self._clients[stream].watched.is_stalled = False
+
+    def _report_refused(self) -> None:
+        for watcher, reason in self._hub.take_refused():
+            if (client := self._of_watched.get(watcher.stream)) is not None:
+                response = rpc.WatchResponse(
+                    header=self._context.header(), watch_id=watcher.watch_id, canceled=True, cancel_reason=reason
+                )
+                self._context.transport.send(client.stream, response.SerializeToString())
 
     def _go_on(self) -> None:
         self._is_going_on = False

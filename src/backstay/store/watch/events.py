@@ -37,7 +37,7 @@ class WatchSpec(NamedTuple):
 class WatchEvent(NamedTuple):
     """One change. For a deletion, `item` has only the key and the revision.
 
-    `previous` is None if the watcher did not ask for it, or if it has been compacted.
+    `previous` is None if the watcher did not ask for it, or if it has been compacted or cannot be decrypted.
     """
 
     is_deletion: bool

@@ -8,16 +8,17 @@ A watcher is in one of these states:
     resting      it has got all events so far, and gets new ones from history, because it wants them as stored (`WatchSpec.sealed`)
     ended        the events that it needs next have been compacted, or the keys of the store changed while it was resting
 
-A revision is never split into two batches, and never sent twice to a watcher.
+A revision is never split into two batches, and never sent twice to a watcher. A watcher is cancelled if the value of its next
+put cannot be decrypted: a client that copies the events must get neither a wrong value nor a gap.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain, islice
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from backstay.errors import FormatError
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
@@ -38,6 +39,8 @@ CATCHING_UP_AT_ONCE = 16
 EMPTY_RANGE = "mvcc: watcher range is empty"
 DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream"
 
+_UNREADABLE = (Refused, FormatError)
+_Records = TypeVar("_Records")
 _new_event = tuple.__new__
 """Creates a named tuple in half the time that a call of its class takes."""
 
@@ -59,6 +62,7 @@ class WatchHub:
         self._ready: list[Delivery] = []
         self._puts: list[Put] = []
         """The puts whose batches are not in `_ready` yet."""
+        self._refused: list[tuple[Watcher, str]] = []
 
     def open_stream(self) -> WatchStream:
         """Open a stream, which has no watchers yet."""
@@ -107,6 +111,17 @@ class WatchHub:
         self._drop_ready(watcher)
         return True
 
+    def take_refused(self) -> list[tuple[Watcher, str]]:
+        """The watchers that the hub has cancelled since the last call, each with the reason for its client."""
+        refused, self._refused = self._refused, []
+        return refused
+
+    def _refuse(self, watchers: Iterable[Watcher], problem: Refused | FormatError) -> None:
+        reason = problem.refusal.text if isinstance(problem, Refused) else str(problem)
+        for watcher in [watcher for watcher in watchers if watcher.is_open]:
+            self.cancel(watcher.stream, watcher.watch_id)
+            self._refused.append((watcher, reason))
+
     def fall_behind(self, watcher: Watcher, next_revision: int) -> None:
         """Send no new events to a watcher whose client is too slow. It gets the events since `next_revision` from history."""
         self._index.remove(watcher)
@@ -144,7 +159,11 @@ class WatchHub:
         self._count += 1
         for ranges, group in joined_puts(puts, self._index):
             if self._state.sealing is not None:
-                group = [(self._opened(item), before and self._opened(before)) for item, before in group]
+                try:
+                    group = [(self._state.opened(item), self._previous(before)) for item, before in group]
+                except _UNREADABLE as problem:
+                    self._refuse((one for watchers in ranges for one in chain(*watchers.for_puts())), problem)
+                    continue
             main = Revision(group[-1][0].mod_revision)
             for watchers in ranges:
                 watchers.last_event = self._count
@@ -170,12 +189,16 @@ class WatchHub:
             return
         for revision, item in records:
             event: dict[bool, WatchEvent] = {}  # the event with the previous value, and without it
-            for watcher in chain.from_iterable(watchers.watchers for watchers in self._index.matching(item.key)):
+            for watcher in [one for watchers in self._index.matching(item.key) for one in watchers.watchers]:
                 if watcher.wants(is_deletion=revision.tombstone):
                     previous = watcher.spec.previous
-                    if previous not in event:
-                        event[previous] = self._event(revision, item, previous=previous)
-                    chosen.setdefault(watcher, []).append(event[previous])
+                    try:
+                        if previous not in event:
+                            event[previous] = self._event(revision, item, previous=previous)
+                        chosen.setdefault(watcher, []).append(event[previous])
+                    except _UNREADABLE as problem:
+                        chosen.pop(watcher, None)
+                        self._refuse((watcher,), problem)
         same: dict[tuple[int, ...], list[Watcher]] = {}  # the watchers that get exactly the same events
         for watcher, events in chosen.items():
             watcher.last_event = self._count
@@ -201,7 +224,7 @@ class WatchHub:
                 continue
             for watcher in watchers:
                 watcher.last_event = self._count
-            unread = UnreadEvents(main, chosen, partial(self._events, spec=spec))
+            unread = UnreadEvents(main, chosen, partial(self._events_for, watchers, self._events))
             self._ready.append((watchers, WatchBatch(main, unread=unread)))
 
     def _start_future(self, main: int) -> None:
@@ -323,11 +346,12 @@ class WatchHub:
             return ()
         self._count += 1
         watcher.last_event = self._count
-        unread = UnreadEvents(rows[0][0] >> MAIN_SHIFT, rows, partial(self._past_events, spec=watcher.spec))
+        unread = UnreadEvents(rows[0][0] >> MAIN_SHIFT, rows, partial(self._events_for, (watcher,), self._past_events))
         # A change of keys replaces the sealed values, and one batch must not mix them.
         if len(rows) > MANY_EVENTS and not (watcher.spec.sealed and self._state.sealing is not None):
             return [((watcher,), WatchBatch(current, unread=unread))]
-        return [((watcher,), WatchBatch(current, unread.read()))]
+        events = unread.read()  # a batch without events would be a progress notification
+        return [((watcher,), WatchBatch(current, events))] if events else ()
 
     def _take_backlog(self, watcher: Watcher) -> list[tuple[int, bytes]]:
         """Remove the next revisions from the backlog; returns those of their records that the watcher wants."""
@@ -343,6 +367,19 @@ class WatchHub:
                     rows.append(row)
             revisions += len(rows) > before
         return rows
+
+    def _events_for(
+        self,
+        watchers: Sequence[Watcher],
+        make: Callable[[_Records, WatchSpec], tuple[WatchEvent, ...]],
+        records: _Records,
+    ) -> tuple[WatchEvent, ...]:
+        """The events of `records` for watchers that want the same. If one is unreadable, cancel the watchers, and return none."""
+        try:
+            return make(records, watchers[0].spec)
+        except _UNREADABLE as problem:
+            self._refuse(watchers, problem)
+            return ()
 
     def _past_events(self, rows: Sequence[tuple[int, bytes]], spec: WatchSpec) -> tuple[WatchEvent, ...]:
         """The events of (packed revision, key) rows of history. The extension reads all their puts in one call."""
@@ -360,20 +397,20 @@ class WatchHub:
 
     def _event(self, revision: RevisionKey, item: KeyValue, *, previous: bool, sealed: bool = False) -> WatchEvent:
         main = revision.main
-        opened = _as_stored if sealed else self._opened
+        opened = _as_stored if sealed else self._state.opened
         shown = KeyValue(item.key, mod_revision=main) if revision.tombstone else opened(item)
         before = None
         is_creation = not revision.tombstone and item.create_revision == main
         if previous and not is_creation and main - 1 >= self._state.compact_revision:
             before = self._state.read(item.key, Revision(main - 1))
-        return WatchEvent(revision.tombstone, shown, opened(before) if before is not None else None)
+        return WatchEvent(revision.tombstone, shown, before if sealed else self._previous(before))
 
-    def _opened(self, item: KeyValue) -> KeyValue:
-        """A record as clients see it. If its value cannot be decrypted, the value is empty, so that the watch can continue."""
+    def _previous(self, item: KeyValue | None) -> KeyValue | None:
+        """A previous record as clients see it. It is left out if it cannot be decrypted, as after a compaction."""
         try:
-            return self._state.opened(item)
-        except (Refused, FormatError):
-            return item._replace(value=b"")
+            return item and self._state.opened(item)
+        except _UNREADABLE:
+            return None
 
 
 def _as_stored(item: KeyValue) -> KeyValue:

@@ -30,7 +30,7 @@ class Watcher:
 
     @property
     def is_open(self) -> bool:
-        """Whether the client has not cancelled it."""
+        """Whether it has not been cancelled."""
         return self.stream.watchers.get(self.watch_id) is self
 
     def wants(self, *, is_deletion: bool) -> bool:
