@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from datetime import timedelta
 from ipaddress import ip_address
 
 from backstay.cluster import flag_values
@@ -13,6 +14,7 @@ from backstay.doctor.repairs.steps import Move, Step, StopUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
+from backstay.host import Listener
 from backstay.host.discovery import HostFiles, InstallationKind, etcd_flags, systemd_unit
 from backstay.host.discovery.urls import (
     ADVERTISED,
@@ -29,7 +31,7 @@ from backstay.host.discovery.urls import (
     urls_of,
     with_host,
 )
-from backstay.host.logs import message_of
+from backstay.host.logs import Log, message_of
 from backstay.host.member.processes import data_directory_of
 from backstay.https.loopback import is_loopback
 from backstay.https.proxies import UnsupportedProxy, proxy_for
@@ -113,6 +115,8 @@ _BLOCKED = re.compile(
 )
 _NAME = re.compile(r"lookup ([\w.-]+)|resolv(?:e|ing) host ([\w.-]+)|https?://([\d.-]*[a-z][\w.-]*)")
 _NEWEST = 200
+_TIME_TO_BIND = timedelta(minutes=1)
+"""etcd opens its ports first. So a failure to open one, this long after the start of a process, comes from another process."""
 
 
 @check("addresses", "the addresses and ports that etcd listens on")
@@ -132,6 +136,9 @@ def addresses(facts: Facts) -> Iterator[Finding]:
             who = "a second etcd with the PID" if other.pid in facts.strangers else "process"
             evidence = f"{who} {other.pid} ({names[other.pid]}) uses this port"
             yield PORT_TAKEN.at(f"{other.address}:{other.port}", evidence)
+    if (old := _listener_of_old_process(facts)) is not None:
+        evidence = f"process {old.pid}, from an earlier start of this etcd, still uses this port and does not answer"
+        yield PORT_TAKEN.at(f"{old.address}:{old.port}", evidence)
 
 
 @check("connections", "connections between the members")
@@ -191,6 +198,25 @@ def is_port_taken(facts: Facts) -> bool:
     return is_connected or any(listener.port in ports and listener.pid in others for listener in facts.listeners)
 
 
+def _listener_of_old_process(facts: Facts) -> Listener | None:
+    """The socket of a silent process of this etcd, if a later start has failed to open the same port."""
+    if facts.own_answer is not None or not isinstance(log := facts.log, Log):
+        return None
+    starts = {
+        process.pid: facts.now - timedelta(seconds=process.started_seconds_ago)
+        for process in facts.processes_of("etcd")
+        if process in facts.etcd_processes and process.started_seconds_ago is not None
+    }
+    for listener in facts.listeners:
+        if listener.pid is None or listener.pid not in starts:
+            continue
+        message = f":{listener.port}: bind: address already in use"
+        failures = (time for line, time in zip(log.lines, log.times, strict=True) if time and message in line)
+        if any(time - starts[listener.pid] > _TIME_TO_BIND for time in failures):
+            return listener
+    return None
+
+
 def is_address_absent(facts: Facts) -> bool:
     """Whether this host may still lack the address that etcd's log names. The network of a container is unknown."""
     etcd = facts.installation
@@ -243,8 +269,14 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
             steps: tuple[Step, ...] = (StopUnit(second.unit), *links)
             return service.repair(facts, proof, f"stop the second etcd; its data stays in {second.data_dir}", *steps)
     port = re.search(r":(\d{2,5})\b", proof.sentence)
+    selector = f"sport = :{port[1] if port else 2379}"
+    if _listener_of_old_process(facts) is not None:  # without its PID, because --hosts shows one task for several hosts
+        task = (
+            "end the old etcd process that the next command shows, with SIGKILL if it ignores SIGTERM; its data stays"
+        )
+        return Decision(task, suggest(READ_ONLY, "sudo ss -tlnp {}", selector))
     task = "stop the program that uses the port, or give it another port; then start etcd"
-    return Decision(task, suggest(READ_ONLY, "sudo ss -tanp {}", f"sport = :{port[1] if port else 2379}"))
+    return Decision(task, suggest(READ_ONLY, "sudo ss -tanp {}", selector))
 
 
 @rule("settings-wrong", ADDRESS_NOT_HERE)
