@@ -18,11 +18,12 @@ from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, opt
 from backstay.errors.unknown import Unknown
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
-from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.bootstrap.survivors import NO_LOG, Survivor
 from backstay.recover.distributions import Distribution, distribution_of, stop_command
 from backstay.recover.host.eligibility import why_k0s_needs_steps
 from backstay.recover.join.decision import compare_members
 from backstay.recover.peers import join_url_of, use_all_hosts
+from backstay.recover.sources.choice import IF_NEVER_USED
 from backstay.snapshot.opened.downloads import typed
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe
@@ -214,7 +215,9 @@ def restore_alone(facts: Facts) -> Advice:
         task = advice(
             "doctor has found no backup: bring one to this host, and run `sudo backstay recover --from SOURCE`"
         )
-        return Decision(task, suggest(OWN, "sudo backstay recover --plan{}", _which_etcd(facts), note="searches again"))
+        why = "the next command searches for backups again"
+        look = suggest(OWN, "sudo backstay recover --plan{}", _which_etcd(facts), note=why)
+        return Decision(_or_start_empty(task, facts), look)
     if (distribution is None and facts.is_recoverable) or (distribution is not None and source is None):
         return suggest(OWN, "sudo backstay recover{}{}", _named_backup(facts, source), _which_etcd(facts))
     if source is not None and source.part is Part.LOG and facts.installation is not None:
@@ -235,6 +238,12 @@ def restore_alone(facts: Facts) -> Advice:
     why = f"this prepares the restore of {distribution.title}, and prints its steps"
     prepare = suggest(OWN, "sudo backstay recover --from {}", _with_options(source), note=why)
     return fragment("{} && {}", stop_command(distribution, facts.root), prepare) if is_in_use else prepare
+
+
+def _or_start_empty(task: str, facts: Facts) -> str:
+    """Add the advice for an interrupted first start, unless the log shows that this member has worked."""
+    has_no_log = isinstance(facts.stored, StoredFacts) and facts.stored.log.last == NO_LOG.last
+    return advice("{}. {}", task, IF_NEVER_USED) if has_no_log else task
 
 
 def _may_have_source(facts: Facts) -> bool:
@@ -263,7 +272,8 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
         return suggest(OWN, "sudo backstay restore {} --to {}/", facts.repositories[0], target, note=why)
     if source is None or source.part is Part.LOG:
         task = "find a backup, and run doctor with --backups DIR; without one, `backstay snapshot salvage` saves what is left"
-        task = task if source is None else "the log has all data: move member/snap/db aside, and run doctor again"
+        from_log = "the log has all data: move member/snap/db aside, and run doctor again"
+        task = _or_start_empty(task, facts) if source is None else from_log
         return facts.backups if isinstance(facts.backups, Unknown) else Decision(task)
     is_backup = facts.data_dir is not None and not source.path.is_relative_to(facts.data_dir)
     later = options(

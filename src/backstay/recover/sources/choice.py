@@ -45,6 +45,14 @@ from backstay.verdict.verdicts import Conflict
 
 RUNNERS_UP = 4
 """The plan lists this many usable sources after the best one, and as many that were left out. Unreachable ones are all listed."""
+IF_NEVER_USED = (
+    "Only if the cluster is new and has never stored a key: rename `member/` in each damaged data directory, "
+    "and restart etcd"
+)
+"""Ends the advice to bring a backup, because none exists if a power cut has interrupted etcd's first start.
+
+Damaged files do not prove that the cluster had no data, so a person decides.
+"""
 
 Ask = Callable[[Sequence[str]], int | None]
 """Shows a line for each source, and returns the position of the one that a person chooses; None if nobody answers."""
@@ -292,7 +300,8 @@ def _nothing_found(comparison: SourceComparison) -> BackstayError:
         or "there is no data directory, no repository in backstay.toml, and no snapshot in the usual directories",
         next_step=advice(
             "specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`; if other hosts have "
-            "members with data, `sudo backstay doctor` shows whether this host can join them"
+            "members with data, `sudo backstay doctor` shows whether this host can join them. {}",
+            IF_NEVER_USED,
         ),
     )
 

@@ -10,7 +10,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.recover.host.reachability import network_refusal
-from backstay.recover.sources.choice import source_unclear
+from backstay.recover.sources.choice import IF_NEVER_USED, source_unclear
 from backstay.recover.sources.inventory import name_with_host
 from backstay.remote.hosts import Hosts
 from backstay.remote.recovery.inspection import Role
@@ -75,10 +75,11 @@ class Refusals:
                 )
             case verdicts.NoSource() | verdicts.Bootstrap():  # a bootstrap is refused only if it has no source
                 problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
+                from_backups = self.command(Command("--from REPO --identity KEYFILE"))
                 return errors.SOURCE_NOT_FOUND.error(
                     "no host has usable data to recover from",
                     why="\n".join(problems),
-                    next_step=f"name the backups: `{self.command(Command('--from REPO --identity KEYFILE'))}`",
+                    next_step=f"name the backups: `{from_backups}`. {IF_NEVER_USED}",
                 )
             case _:
                 assert_never(verdict)
