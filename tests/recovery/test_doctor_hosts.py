@@ -100,6 +100,7 @@ def test_the_advice_of_a_host_works_under_its_sudo(tmp_path: Path) -> None:
         files = {"/etc/sudoers": "Defaults secure_path = /usr/sbin:/usr/bin\n", "/usr/local/bin/backstay": ""}
         for name, text in files.items():
             hosts["cp1"].path(name).write_text(text)
+        hosts.wait_ready()  # a member that has never served gets other advice
         hosts["cp3"].kubelet.pause()
         hosts["cp3"].kubelet.kill_all()
         laptop, advice = Laptop(tmp_path, "cp1"), list[str]()
