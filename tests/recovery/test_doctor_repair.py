@@ -71,6 +71,22 @@ def test_a_killed_repair_is_finished_by_the_next_command(moment: str, scene: Sce
     assert (fixed["outcome"]["state"], fixed["cause"], scene.count()) == ("repaired", "none", KEYS)
 
 
+def test_the_keys_are_compared_although_etcd_has_written_during_the_first_read(
+    scene: Scene, broken: dict[Path, object], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    open_store = executor.open_store
+
+    def open_during_a_start(path: Path, **options: bool) -> object:
+        monkeypatch.setattr(executor, "open_store", open_store)
+        path.touch()
+        return open_store(path, **options)
+
+    monkeypatch.setattr(executor, "open_store", open_during_a_start)
+    fixed = scene.doctor("--fix", "--cause", "certificate-wrong", "--yes")
+    assert executor.open_store is open_store
+    assert "has the same" in fixed["outcome"]["proof"]
+
+
 @pytest.mark.parametrize("moment", OF_FIX)
 def test_a_killed_repair_can_be_undone(moment: str, scene: Scene, broken: dict[Path, object]) -> None:
     killed(scene, moment, "--fix", "--cause", "certificate-wrong")

@@ -26,6 +26,7 @@ ELECTION_SECONDS = 10.0
 LASTING_SECONDS = 3.0
 """An etcd that fails right after each start runs for a shorter time than this."""
 
+_READ_ATTEMPTS = 5
 _POLL_SECONDS = 0.2
 _LOOK_SECONDS = 0.05
 
@@ -59,6 +60,15 @@ def lasts(is_so: Callable[[], bool], clock: Clock, seconds: float | None = None)
     One check is not enough, because a failing etcd also runs for a moment.
     """
     return not wait_until(lambda: not is_so(), clock, timeout=seconds or LASTING_SECONDS, interval=_LOOK_SECONDS)
+
+
+def between_starts(read: Callable[[], T], clock: Clock) -> T:
+    """The result of `read`, which is repeated if etcd interferes: a failing etcd locks and writes its files at each start."""
+    for _ in range(_READ_ATTEMPTS - 1):
+        with contextlib.suppress(errors.DirectoryInUse, errors.SourceChanged):
+            return read()
+        clock.sleep(_POLL_SECONDS)
+    return read()
 
 
 def after_election(ask: Callable[[], T], clock: Clock) -> T:

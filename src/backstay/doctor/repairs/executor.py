@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.cluster.start_timeouts import between_starts
 from backstay.doctor.diagnosis import Diagnosis, repair_for
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.probes import members
@@ -38,6 +39,7 @@ from backstay.host.api_server_readiness import Refusals
 from backstay.host.logs import Log
 from backstay.recover.lock import exclusive
 from backstay.recover.states import IN_ROLLBACK, Event
+from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot.opened import open_store
 from backstay.snapshot.save.member_choice import running_source
@@ -344,12 +346,12 @@ class Executor:
         self.progress.begin("reading the keys", None)
         with contextlib.suppress(BackstayError, OSError):
             if repair.keys_from is not None:
-                return _keys_in(repair.keys_from / "member" / "snap" / "db")
+                return _keys_in(repair.keys_from / "member" / "snap" / "db", self.machine.clock)
             if facts.serves:
                 with self._open_live(facts) as source:
                     return _keys_of(source, source.revision)
             if isinstance(facts.stored, StoredFacts) and facts.stored.revision:
-                return _keys_in(facts.stored.path)
+                return _keys_in(facts.stored.path, self.machine.clock)
         return None
 
     def _open_live(self, facts: Facts) -> Source:
@@ -358,12 +360,18 @@ class Executor:
         return open_direct("live", connect=lambda: Client(options.only(serving[0]), clock=self.machine.clock))
 
 
-def _keys_in(database: Path) -> KnownKeys | None:
+def _keys_in(database: Path, clock: Clock) -> KnownKeys:
     """An etcd that serves nobody may still run on this file. If it has written meanwhile, what was read proves nothing."""
-    written = database.stat().st_mtime_ns
-    with StoredSource(open_store(database, refuse_in_use=False)) as source:
-        keys = _keys_of(source, source.revision)
-    return keys if database.stat().st_mtime_ns == written else None
+
+    def read() -> KnownKeys:
+        written = database.stat().st_mtime_ns
+        with StoredSource(open_store(database, refuse_in_use=False)) as source:
+            keys = _keys_of(source, source.revision)
+        if database.stat().st_mtime_ns != written:
+            raise errors.SOURCE_CHANGED.error("etcd has written while the keys were read", where=str(database))
+        return keys
+
+    return between_starts(read, clock)
 
 
 def _keys_of(source: Source, revision: int) -> KnownKeys:

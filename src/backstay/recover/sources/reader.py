@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
-from backstay.cluster.start_timeouts import lasts
+from backstay.cluster.start_timeouts import between_starts, lasts
 from backstay.durable import LocalDisk, require_room, scratch_directory, translated
 from backstay.errors import BackstayError
 from backstay.formats.mvcc import Record
@@ -58,8 +58,6 @@ _OF_THIS_HOST = (errors.TargetFull, errors.TargetUnwritable, errors.IdentityInva
 """These errors say nothing about a source, so they must not make a recovery choose an older one."""
 _NEW_DATABASE_BYTES = 64 << 20
 """etcd grows its database in steps of 16 MiB. A larger one is not worth reading only to find that it is empty."""
-_ATTEMPTS = 5
-_PAUSE_SECONDS = 0.2
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
@@ -436,12 +434,7 @@ class Reader(Closing):
         return moment.store.records(Revision(base.store.revision + 1)) if moment is not None else ()
 
     def _retry(self, read: Callable[[], T]) -> T:
-        """Repeat `read` while etcd interferes: an etcd that fails again and again holds its locks for a moment each time."""
-        for _ in range(_ATTEMPTS - 1):
-            with contextlib.suppress(errors.DirectoryInUse, errors.SourceChanged):
-                return read()
-            self._clock.sleep(_PAUSE_SECONDS)
-        return read()
+        return between_starts(read, self._clock)
 
 
 @contextlib.contextmanager
