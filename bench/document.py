@@ -4,8 +4,8 @@
 ...
 <!-- /server -->
 
-The manual has the four main tables, and bench/results.md the others. Each page names one version and one machine, and has only
-tables that were measured with them.
+The manual has the three main tables about backups and recoveries, and bench/results.md the others. Each page names one version and
+one machine, and has only tables that were measured with them.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from bench import surroundings
 
 _HERE = Path(__file__).resolve().parent
 MANUAL, RESULTS = _HERE.parent / "docs" / "performance.md", _HERE / "results.md"
-IN_MANUAL = ("outage", "backups", "kubernetes_repository", "server")
+IN_MANUAL = ("outage", "backups", "kubernetes_repository")
 _SETUP = re.compile(r"^Measured with .*$", re.MULTILINE)
 _SECTION = re.compile(r"^<!-- /(\w+) -->$", re.MULTILINE)
 

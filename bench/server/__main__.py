@@ -2,7 +2,7 @@
 
 Both servers take turns in each cell, on the same disk; the table gives medians. The whole run takes less than ten minutes,
 and a machine that does nothing else. What an interruption left goes on with --continue; --write makes the first screen of
-docs/performance.md and the chart. Needs `make peers`, cargo for the load generator, Linux.
+bench/results.md and the chart. Needs `make peers`, cargo for the load generator, Linux.
 """
 
 from __future__ import annotations

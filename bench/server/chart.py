@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from html import escape
 from pathlib import Path
 
-from bench.document import MANUAL
+from bench.document import RESULTS
 from bench.server.goals import Reached
 
-CHART = MANUAL.with_name("performance.svg")
+CHART = RESULTS.with_name("results.svg")
 
 _WIDTH, _LABELS, _VALUES = 760, 210, 60
 _ROW, _BAR, _HEAD, _FOOT = 26, 16, 44, 12

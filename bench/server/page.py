@@ -1,4 +1,4 @@
-"""The tables: with the goals for who works on the speed, a section of docs/performance.md for who reads."""
+"""The tables: with the goals for who works on the speed, a section of bench/results.md for who reads."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def ratios(found: Sequence[Reached], other: str) -> str:
 
 
 def section(record: Record, found: Sequence[Reached]) -> str:
-    """The section of docs/performance.md."""
+    """The section of bench/results.md."""
     return _SECTION.format(
         table=ratios(found, "etcd"),
         chart=CHART.name,
