@@ -19,8 +19,9 @@ etcdctl member remove $(etcdctl member list | grep unstarted | cut -d, -f1)
 """
 COUNTED = """\
 etcdctl snapshot save now.db > saved.log 2>&1
-counted=$({tool} snapshot status now.db -w json | grep -o '"totalKey":[0-9]*' | cut -d: -f2)
-living=$(etcdctl get "" --prefix --keys-only | grep -c .)
+field() { {tool} snapshot status now.db -w json | grep -o '"'$1'":[0-9]*' | cut -d: -f2; }
+counted=$(field totalKey)
+living=$(etcdctl get "" --prefix --keys-only --rev=$(field revision) | grep -c .)
 [ $counted = $living ] && echo living keys || { [ $counted -gt $living ] && echo every entry; }
 """
 FULL = f"""\
