@@ -376,6 +376,7 @@ class Handover:
             wait_for_compaction(first.start().log_path)
 
             def join() -> Connection:
+                wait_until(first.has_cluster_version, "the cluster's version")
                 (port,) = free_ports(1)
                 url = f"http://127.0.0.1:{port}"
                 added = first.etcdctl("member", "add", "second", "--learner", f"--peer-urls={url}", "-w", "json")

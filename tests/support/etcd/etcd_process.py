@@ -11,6 +11,7 @@ Nothing here sleeps for a fixed time, and no process is ended but those that wer
 from __future__ import annotations
 
 import http.client
+import json
 import os
 import random
 import socket
@@ -267,6 +268,15 @@ class EtcdProcess:
         if check and result.returncode != 0:
             raise EtcdFailed(f"etcdctl {' '.join(arguments)}: status {result.returncode}\n{result.stderr}")
         return result
+
+    def has_cluster_version(self) -> bool:
+        """Whether the cluster has decided its version. etcd serves a moment before that, but no member can join yet."""
+        connection = self._connection()
+        try:
+            connection.request("GET", "/version")
+            return json.load(connection.getresponse())["etcdcluster"] != "not_decided"
+        finally:
+            connection.close()
 
     def log_tail(self, lines: int = 30) -> str:
         """The last lines that the latest start has logged."""
