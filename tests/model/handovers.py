@@ -207,6 +207,8 @@ class Expected:
     """The results of `carry_on` on an etcd that has held the data all along; and on those that never had, or have ended, leases."""
 
     whole: dict[str, object]
+    compacted: dict[str, object]
+    """After a compaction at the newest revision. The archive sees no compactions, so its restore keeps no older history."""
     without_leases: dict[str, object]
     without_leased_keys: dict[str, object]
 
@@ -227,7 +229,10 @@ class Handover:
             server.kill()
         steps = [step for part in self._parts for step in part]
         self.expected = Expected(
-            self._all_along(steps), self._all_along(without_leases(steps)), self._all_along(steps, ends_leases=True)
+            whole=self._all_along(steps),
+            compacted=self._all_along([*steps, "compact"]),
+            without_leases=self._all_along(without_leases(steps)),
+            without_leased_keys=self._all_along(steps, ends_leases=True),
         )
 
     def _serve(self, server: BackstayServer) -> None:
@@ -357,8 +362,8 @@ class Handover:
             "the restored directory": (lambda: self.restored(self.directory), whole),
             "a snapshot of the stopped store": (self.saved_offline, whole),
             "a snapshot of serve --from": (self.saved_from_view, whole),
-            "a moment of the repository": (self.from_repository, whole),
-            "a file from the repository": (self.file_from_repository, whole),
+            "a moment of the repository": (self.from_repository, self.expected.compacted),
+            "a file from the repository": (self.file_from_repository, self.expected.compacted),
             "a backup plus the log": (lambda: self.restored(early, "--roll-forward", self.directory), whole),
             "a salvage": (self.salvaged, whole),
             "dropped leases": (lambda: self.restored(self.snapshot, "--lease=drop"), self.expected.without_leases),
