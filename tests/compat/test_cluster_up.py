@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import random
 import signal
 import subprocess
 import sys
@@ -16,12 +17,21 @@ from typing import Any, Protocol
 import pytest
 
 from backstay.cli.app import run
-from backstay.cluster.local import load_cluster
+from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.cluster.local import UpOptions, load_cluster, plan_up
+from backstay.cluster.local.cluster_json import FILE_NAME, encode_cluster
+from backstay.cluster.local.members import Starter
 from backstay.cluster.local.processes import find_member
-from backstay.errors import BackstayError
+from backstay.durable import LocalDisk
+from backstay.errors import BackstayError, ClusterNotReady
 from backstay.etcd import Client
+from backstay.etcd.peer_api import is_version_undecided
 from backstay.formats import requests
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 from backstay.store.durable import Founder, StoreOptions, checkpoint, open_store
+from backstay.telemetry import SilentProgress
 from tests.support.etcd.etcd_process import EtcdCluster, StartEtcd
 from tests.support.harness import peers
 from tests.support.harness.peers import Peer
@@ -178,6 +188,30 @@ def test_a_member_that_joins_a_restored_store_gets_all_keys(
     whole = load_cluster(directory)
     with Client(whole.options(whole.members[1])) as client:
         assert held(client) == expected
+
+
+@pytest.mark.usefixtures("cluster")
+def test_the_wait_for_the_clusters_version_ends_only_when_etcd_has_decided_it(
+    newest_peer: Peer, directory: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A restored etcd is undecided only for a moment. One of two new members is, until the other one starts."""
+    options = UpOptions(directory, EtcdProgram(newest_peer.etcd, newest_peer.version), member_count=2, tls=True)
+    two, clock = plan_up(options, random.Random(str(directory)), SilentProgress()).cluster, SystemClock()
+    directory.mkdir()
+    (directory / FILE_NAME).write_bytes(encode_cluster(two))
+    write_certificates(make_plan(PkiOptions(two.pki), clock.now()), LocalDisk(), os.urandom)
+    starter, (first, second) = Starter(two, LocalDisk(), clock, SilentProgress()), two.members
+
+    starter.start(first, two.initial_cluster, "new")
+    assert wait_until(lambda: is_version_undecided(first.peer_url, two.credentials()), clock, timeout=60)
+    with monkeypatch.context() as patch:
+        patch.setattr("backstay.cluster.local.members.READY_SECONDS", 0)
+        with pytest.raises(ClusterNotReady, match="no member can join"):
+            starter.wait_for_cluster_version(first)
+
+    starter.start(second, two.initial_cluster, "new")
+    starter.wait_for_cluster_version(first)
+    assert "set initial cluster version" in two.log(first).read_text()
 
 
 def test_a_store_with_users_grows_for_root_alone(cluster: Cluster, start_etcd: StartEtcd, directory: Path) -> None:

@@ -66,6 +66,14 @@ def hash_of_peer(url: str, credentials: Credentials, revision: int) -> PeerHash 
         return None
 
 
+def is_version_undecided(url: str, credentials: Credentials) -> bool:
+    """Whether the member says that its cluster has no version yet. False without an answer."""
+    try:
+        return bool(json.loads(_get(url, "/version", credentials).body)["etcdcluster"] == "not_decided")
+    except _FAILURES:
+        return False
+
+
 def _get(url: str, path: str, credentials: Credentials, request: Any = None, seconds: float = _SECONDS) -> _Response:
     parts = urlsplit(url)
     tls = _tls(credentials) if parts.scheme == "https" else None

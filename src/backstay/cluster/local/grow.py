@@ -26,6 +26,7 @@ def grow(starter: Starter) -> None:
     for member in grown:
         starter.start(member, starter.cluster.initial_cluster, "existing")
     starter.wait_until_serving(first)
+    starter.wait_for_cluster_version(first)
     with starter.client(first) as client:
         membership = Membership(client, starter.clock, str(starter.cluster.directory))
         _settle_peer_address(starter, membership, first)

@@ -16,6 +16,7 @@ from backstay.durable import Disk
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
+from backstay.etcd.peer_api import is_version_undecided
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.telemetry import Progress
@@ -74,6 +75,17 @@ class Starter:
             where=str(self.cluster.log(member)),
             why=said.why or said.what,
         ) from said
+
+    def wait_for_cluster_version(self, member: LocalMember) -> None:
+        """A restored etcd can serve before it has decided the cluster's version. A member that joins then ends as incompatible."""
+        for _ in poll(self.clock, timeout=READY_SECONDS, interval=POLL_SECONDS):
+            if not is_version_undecided(member.peer_url, self.cluster.credentials()):
+                return
+        raise errors.CLUSTER_NOT_READY.error(
+            f"no member can join {member.name}",
+            where=str(self.cluster.log(member)),
+            why="etcd has not decided the version of the cluster",
+        )
 
     def refuse_ended(self, member: LocalMember) -> None:
         """If `member` no longer runs, raise `ETCD_DOES_NOT_START` with the end of the member's log."""
