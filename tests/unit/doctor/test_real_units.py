@@ -239,6 +239,16 @@ def test_a_wrong_cgroup_driver_is_named_while_etcd_serves_between_two_endings(tm
     assert found.cause == "ended-from-outside"
 
 
+@pytest.mark.parametrize("program", ["usr/bin/containerd", "usr/local/bin/containerd"])
+def test_the_cgroup_driver_is_checked_for_containerd_from_a_package_or_an_archive(program: str, tmp_path: Path) -> None:
+    write(tmp_path, "var/lib/kubelet/config.yaml", "cgroupDriver: systemd\n")
+    assert not machine._has_other_cgroup_driver(LocalHost(tmp_path))
+    write(tmp_path, program)
+    assert machine._has_other_cgroup_driver(LocalHost(tmp_path))
+    write(tmp_path, "etc/containerd/config.toml", "  SystemdCgroup = true\n")
+    assert not machine._has_other_cgroup_driver(LocalHost(tmp_path))
+
+
 def test_an_open_recovery_does_not_hide_why_etcd_refuses_to_start(tmp_path: Path) -> None:
     of = logged(tmp_path, flags="--quota-backend-bytes=8G")
     assert said(replace(of, open_recovery="--resume")).cause == "recovery-open", "the data is not in place yet"

@@ -285,7 +285,8 @@ def _has_other_cgroup_driver(host: Host) -> bool:
     with contextlib.suppress(OSError, ValueError):
         driver = mapping_of(load_yaml(files.read("/var/lib/kubelet/config.yaml"))).get("cgroupDriver", "systemd")
         containerd = files.read(settings) if files.is_file(settings) else ""
-        return files.is_file("/usr/bin/containerd") and driver == "systemd" and not _SYSTEMD_CGROUP.search(containerd)
+        is_installed = any(map(files.is_file, ("/usr/bin/containerd", "/usr/local/bin/containerd")))
+        return is_installed and driver == "systemd" and not _SYSTEMD_CGROUP.search(containerd)
     return False
 
 
