@@ -61,7 +61,7 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
     ]
     if len(with_data) > 1:
         raise errors.INSTALLATION_UNCLEAR.error(
-            "this host has two etcd data directories",
+            f"this host has {len(with_data)} etcd data directories",
             where=", ".join(str(installation.data_dir) for installation in with_data),
             why="; ".join(f"{installation} keeps its data in {installation.data_dir}" for installation in with_data),
             next_step="specify the directory to recover: "
