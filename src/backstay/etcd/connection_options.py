@@ -5,6 +5,7 @@ This module is pure: it opens no file and resolves no name. Secrets do not appea
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Iterable
 from dataclasses import field, replace
@@ -99,6 +100,19 @@ class Endpoint:
 
     def __str__(self) -> str:
         return f"{self.scheme}:{self.host}" if self.is_unix else f"{self.scheme}://{self.address}"
+
+
+def share_an_endpoint(urls: Iterable[str], others: Iterable[str]) -> bool:
+    """Whether both lists name the same endpoint, however each spells it. An address without a scheme fits either scheme."""
+    return not _meanings(urls).isdisjoint(_meanings(others))
+
+
+def _meanings(urls: Iterable[str]) -> set[Endpoint]:
+    found: set[Endpoint] = set()
+    for url in urls:
+        with contextlib.suppress(errors.BackstayError):  # the settings of a broken etcd can say anything
+            found |= {Endpoint.parse(url), Endpoint.parse(url, default_scheme="https")}
+    return {replace(each, host="127.0.0.1") if each.host == "localhost" else each for each in found}
 
 
 def _has_needless_brackets(text: str) -> bool:

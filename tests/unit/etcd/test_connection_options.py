@@ -6,7 +6,7 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint, meant_endpoint
+from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint, meant_endpoint, share_an_endpoint
 
 
 @pytest.mark.parametrize(
@@ -93,3 +93,23 @@ def test_options_need_an_endpoint_and_time() -> None:
         ConnectionOptions(())
     with pytest.raises(BackstayError):
         ConnectionOptions((Endpoint.parse("a"),), dial_timeout_seconds=0)
+
+
+@pytest.mark.parametrize(
+    ("url", "is_same"),
+    [
+        ("https://127.0.0.1:2379/", True),
+        ("HTTPS://LocalHost:2379", True),
+        ("127.0.0.1:2379", True),
+        ("localhost", True),
+        ("http://127.0.0.1:2379", False),  # a password that is meant for TLS must not go there
+        ("https://127.0.0.2:2379", False),
+        ("https://localhost:2381", False),
+        ("https://[", False),
+        ("", False),
+    ],
+)
+def test_an_endpoint_is_recognised_in_any_spelling(url: str, is_same: bool) -> None:
+    etcd = ["https://10.0.0.1:2379", "https://127.0.0.1:2379", "https://[", ""]
+    assert share_an_endpoint([url], etcd) is is_same
+    assert share_an_endpoint(etcd, [url]) is is_same

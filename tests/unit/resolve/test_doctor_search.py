@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from functools import partial
 from pathlib import Path
 
@@ -11,30 +12,47 @@ from backstay.host import LocalHost, Process
 from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.recovery import doctor_search
+from tests.support.harness.sampling import few
 
 
-@pytest.mark.parametrize("is_configured", [True, False])
+@pytest.mark.parametrize("seed", few(range(12), 4))
 @pytest.mark.parametrize("way", ["named", "usual address", "process"])
 def test_an_etcd_without_an_installation_has_its_own_backups_and_no_others(
-    way: str, is_configured: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    way: str, seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    url = "http://127.0.0.1:2379" if way == "usual address" else "http://127.0.0.1:5879"
-    process = Process(7, "etcd", ("etcd", f"--listen-client-urls={url}"), 0, variables={"PWD": "/srv"})
+    """The seed draws the spellings of the address, and the clusters of the configuration. Every fourth lacks this etcd."""
+    chance = random.Random(seed)
+    port = 2379 if way == "usual address" else chance.randrange(3000, 6000)
+    is_configured = seed % 4 != 0
+    ports = [*chance.sample(range(1, 1000), chance.randint(not is_configured, 2)), *[port] * is_configured]
+    chance.shuffle(ports)
+
+    def url(port: int, *other_hosts: str) -> str:
+        return f"http://{chance.choice(('127.0.0.1', 'localhost', *other_hosts))}:{port}"
+
+    flag = chance.choice("= ").join(("--listen-client-urls", url(port, "0.0.0.0")))
+    process = Process(7, "etcd", ("etcd", *flag.split()), 0, variables={"PWD": "/srv"})
     monkeypatch.setattr(LocalHost, "processes", lambda _: (process,) * (way == "process"))
     monkeypatch.setattr(doctor_search, "reach", partial(reach, listens=lambda _: way == "usual address"))
     monkeypatch.setattr("backstay.host.discovery.listen_addresses.addresses_with_server", lambda _: [])
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "near").mkdir()
-    (tmp_path / "near/backstay.json").touch()
-    (tmp_path / "backstay.toml").write_text(f"""
-        state_dir = "{tmp_path}/state"
-        [repositories.near]
-        location = "{tmp_path}/near"
-        [clusters.own]
-        endpoints = ["{url if is_configured else "http://127.0.0.1:1"}"]
-        tier = "production"
-        repositories = ["near"]
-    """)
-    connection = ConnectionSettings(endpoints=(url,) if way == "named" else None)
+    clusters = (configure_cluster(tmp_path / f"of-{each}", url(each)) for each in ports)
+    (tmp_path / "backstay.toml").write_text(f'state_dir = "{tmp_path}/state"' + "".join(clusters))
+
+    connection = ConnectionSettings(endpoints=(url(port),) if way == "named" else None)
     search = doctor_search.search_for(connection, None, None, (), LocalHost(tmp_path), {})
-    assert search.repositories == ("near",) * is_configured
+    assert search.repositories == (f"of-{port}",) * is_configured
+
+
+def configure_cluster(repository: Path, url: str) -> str:
+    """Make a stub of `repository`. Returns the tables of backstay.toml for it, and for a cluster at `url` that uses it."""
+    repository.mkdir()
+    (repository / "backstay.json").touch()
+    return f"""
+        [repositories.{repository.name}]
+        location = "{repository}"
+        [clusters.{repository.name}]
+        endpoints = ["{url}"]
+        tier = "production"
+        repositories = ["{repository.name}"]
+    """

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from backstay.backup.companions.collect import survey
 from backstay.backup.companions.paths import ENCRYPTION, PKI, TOKEN
 from backstay.backup.companions.places import keys_of, layout_of
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.etcd.connection_options import share_an_endpoint
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 
 COMPANIONS_NOT_CONFIGURED = declare(
@@ -70,11 +70,7 @@ def _is_here(found: EtcdHost, endpoints: Sequence[str], cacert: Path | None) -> 
         return False
     if cacert is not None and str(cacert) == found.chosen.credentials.cacert:
         return True
-    return not set(map(_address, endpoints)).isdisjoint(map(_address, found.chosen.client_urls))
-
-
-def _address(url: str) -> str:
-    return urlsplit(url if "://" in url else f"//{url}").netloc.replace("localhost", "127.0.0.1") or url
+    return share_an_endpoint(endpoints, found.chosen.client_urls)
 
 
 def _of_authority(files: HostFiles, etcd: Installation, layout: str) -> tuple[Finding, ...]:

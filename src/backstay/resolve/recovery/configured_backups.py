@@ -12,7 +12,7 @@ from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.parser import load
 from backstay.config.search_path import SYSTEM, VARIABLE
 from backstay.errors.suggest import Command, fragment, options
-from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.connection_options import Endpoint, share_an_endpoint
 from backstay.host import Host
 from backstay.host.discovery import systemd_syntax
 from backstay.host.silent_mounts import Mount, is_below
@@ -45,7 +45,7 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
     if found is None:
         return ConfiguredBackups()
     configuration, silent_mounts = found[1], host.silent_mounts()
-    wanted = {_plain(url) for url in urls}
+    wanted = tuple(urls)
     if not wanted and not configuration.clusters:
         entries = configuration.repositories.values()
         return ConfiguredBackups(
@@ -75,16 +75,15 @@ def configured_key_loss(endpoints: Iterable[Endpoint], environment: Mapping[str,
     """`max_key_loss` of the cluster that backstay.toml has at one of `endpoints`; otherwise the default."""
     with contextlib.suppress(errors.BackstayError, OSError):  # a mistake in backstay.toml must not stop a backup
         if (file := configuration_file("", environment, Path())) is not None:
-            wanted = set(endpoints)
-            own = (one for one in load(file).clusters.values() if wanted & set(map(Endpoint.parse, one.endpoints)))
+            own = clusters_at(load(file), map(str, endpoints))
             return min((cluster.max_key_loss for cluster in own), default=MAX_KEY_LOSS)
     return MAX_KEY_LOSS
 
 
 def clusters_at(configuration: Configuration, urls: Iterable[str]) -> list[Cluster]:
     """The clusters that have one of `urls` among their endpoints."""
-    wanted = set(map(_plain, urls))
-    return [cluster for cluster in configuration.clusters.values() if wanted & set(map(_plain, cluster.endpoints))]
+    wanted = tuple(urls)
+    return [cluster for cluster in configuration.clusters.values() if share_an_endpoint(wanted, cluster.endpoints)]
 
 
 def folder_of(entry: RepositoryEntry) -> Path | None:
@@ -114,10 +113,6 @@ def _has_repository(entry: RepositoryEntry, silent_mounts: Sequence[Mount]) -> b
         return (directory / DESCRIPTION).exists()
     except PermissionError:
         return True
-
-
-def _plain(url: str) -> str:
-    return url.rstrip("/").lower()
 
 
 def host_configuration(given: str, environment: Mapping[str, str], host: Host) -> tuple[Path, Configuration] | None:

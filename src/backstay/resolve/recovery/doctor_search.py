@@ -16,7 +16,7 @@ from backstay.doctor.probes.gather import Search
 from backstay.doctor.probes.machine import unmanaged_etcd
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
-from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
@@ -136,7 +136,7 @@ def _existing(path: Path) -> Path:
 
 
 def _reaches(options: ConnectionOptions | None, etcd: Installation | None) -> bool:
-    return options is not None and etcd is not None and options.endpoints[0] in map(Endpoint.parse, etcd.client_urls)
+    return options is not None and etcd is not None and share_an_endpoint([str(options.endpoints[0])], etcd.client_urls)
 
 
 def _proven_breaks(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:

@@ -7,6 +7,7 @@ from functools import cache
 from pathlib import Path
 
 from backstay.config.model import Cluster, Configuration
+from backstay.etcd.connection_options import share_an_endpoint
 from backstay.formats.membership import Member
 from backstay.history.last_backups import LastBackup, all_last_backups
 from backstay.history.relation import may_continue
@@ -36,7 +37,7 @@ def own_backups(etcd: Installation | None, access: Access, host: Host, cluster: 
             [backup.endpoint] if backup.endpoint else [url for member in backup.members for url in member.client_urls]
         )
         if discover(host.root).others_than(etcd):
-            return bool(backup.endpoint) and backup.endpoint in etcd.client_urls
+            return share_an_endpoint([backup.endpoint], etcd.client_urls)
         return not urls or any(is_address_of(url, etcd, host.addresses()) for url in urls)
 
     return [
