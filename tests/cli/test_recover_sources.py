@@ -150,8 +150,10 @@ def test_a_database_without_a_log_is_better_than_an_older_backup(host: Host) -> 
     assert (plan["snapshot"], plan["why_incomplete"]) == (str(host.data / "member/snap/db"), "the member has no log")
 
 
+@pytest.mark.parametrize("has_old", [False, True])
+@pytest.mark.parametrize("own", ["", "empty", "used", "crashed"])
 def test_the_best_source_is_the_same_whatever_else_lies_around(
-    past: Past, tmp_path: Path, capsys: pytest.CaptureFixture[str], sample: Sample
+    own: str, has_old: bool, past: Past, tmp_path: Path, capsys: pytest.CaptureFixture[str], sample: Sample
 ) -> None:
     """Each subset of misleading sources, and each of the member's states, gives the newest data of the real cluster.
 
@@ -168,9 +170,8 @@ def test_the_best_source_is_the_same_whatever_else_lies_around(
         "a recovery that was undone": lambda host: host.has_directory("raised", -3, "etcd.recovered-20231114T000000Z"),
     }
     subsets = [chosen for count in range(len(misleading) + 1) for chosen in itertools.combinations(misleading, count)]
-    cases = list(itertools.product(subsets, ["", "empty", "used", "crashed"], [False, True]))
-    random.Random(46).shuffle(cases)
-    for number, (chosen, own, has_old) in enumerate(sample(cases, 128)):
+    random.Random(f"{own} {has_old}").shuffle(subsets)
+    for number, chosen in enumerate(sample(subsets, 128)):
         (directory := tmp_path / str(number)).mkdir()
         host = Host(past, directory, capsys)
         host.has_file("last.db", 1)
@@ -182,7 +183,7 @@ def test_the_best_source_is_the_same_whatever_else_lies_around(
             misleading[name](host)
         expected = past.revisions["crashed" if has_old or own == "crashed" else "last.db"]
         rival = [past.revisions["used.db"]] if own == "used" or "a later backup of it" in chosen else []
-        assert host.offered() == [expected, *rival], (chosen, own, has_old)
+        assert host.offered() == [expected, *rival], chosen
         shutil.rmtree(directory)
 
 
