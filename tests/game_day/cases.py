@@ -110,6 +110,7 @@ def draw(number: int) -> Case:
         case = replace(case, accidents=tuple(_without_mixed_logs([first, *case.accidents[1:]], members)))
     if members > 1:  # with a generator of its own, so that the rest of each case stays
         case = replace(case, firewall=random.Random(-number).choice(("", "", "", "rejects", "drops")))
+    case = replace(case, accidents=tuple(_without_hidden_deletions(case.accidents)))
     return _without_lasting_keys(case, chance) if not has_kubernetes and chance.random() < 0.35 else case
 
 
@@ -157,6 +158,15 @@ def _accident(chance: random.Random, members: int) -> Accident:
         timers_fire=chance.random() < 0.4,
         is_noticed=chance.random() < 0.65,
     )
+
+
+def _without_hidden_deletions(accidents: tuple[Accident, ...]) -> Iterator[Accident]:
+    """backstay only counts the keys, so many new ones hide a deletion (docs/guide/retention.md). Until a backup, few are written."""
+    is_unseen = False
+    for accident in accidents:
+        is_unseen |= accident.kind == "mass-deletion"
+        yield replace(accident, writes=min(accident.writes, 2)) if is_unseen else accident
+        is_unseen &= not (accident.timers_fire or accident.is_noticed)
 
 
 def _without_mixed_logs(accidents: list[Accident], members: int) -> Iterator[Accident]:
