@@ -106,6 +106,7 @@ STORIES = {
         has_second_etcd=True, is_second_installed=True, near="absent", accidents=(Accident(kind="empty-disk"),)
     ),
     "firewall": Case(members=3, has_backups=False, firewall="rejects"),
+    "firewall-and-passwords": Case(members=3, has_passwords=True, near="absent", firewall="drops"),
     "hosts-behind-a-firewall": Case(
         members=3,
         installation="pod",

@@ -89,8 +89,8 @@ def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock)
     except BackstayError:
         return None
     is_refused = isinstance(health.problem, REFUSED_AND_ALIVE)
-    if health.status is None and not is_refused:
-        return None
+    if health.status is None and not is_refused:  # without a quorum, a login gets no answer
+        return ask_client_port(member, credentials.without_login(), clock) if credentials.user else None
     serves = serves_reads(options, clock=clock) is True if is_refused else health.problem is None
     member = replace(
         member,

@@ -5,6 +5,8 @@ New data never cures a running member whose data is sound. A recovery would stop
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from backstay.verdict.membership import can_be_joined, is_listed_by, is_majority
 from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, MemberState
 from backstay.verdict.verdicts import Members
@@ -19,6 +21,7 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
     """
     waiting = [member for member in state.members if not member.serves and _runs_with_sound_data(state, member)]
     if not groups:
+        waiting = [_with_list(member, state.members[0]) for member in waiting]
         clusters = (tuple(other for other in waiting if _list_each_other(member, other)) for member in waiting)
         return next((cluster for cluster in clusters if _would_serve_its_data(state, cluster)), ())
     # If a member with other writes got through, raft would mix both histories. So that is a conflict (row 3).
@@ -26,6 +29,15 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
     listed += (member for member in state.members if _is_cut_off_learner(state, member, groups[0][0]))
     cut_off = tuple(member for member in listed if not any(lacks_writes(state, group, member) for group in groups))
     return cut_off or _with_blocked_links(groups)
+
+
+def _with_list(member: MemberState, observer: MemberState) -> MemberState:
+    """A member that answers, but withholds its list, is taken for the one that `observer` lists at its address.
+
+    With passwords on, etcd shows its list only after a login, which needs a quorum. An unknown list must not lead to a recovery.
+    """
+    is_withheld = member.keeps_running and not (member.is_examined or member.lists or member.cluster_id)
+    return replace(member, cluster_id=observer.cluster_id, lists=observer.lists) if is_withheld else member
 
 
 def _runs_with_sound_data(state: ClusterState, member: MemberState) -> bool:
