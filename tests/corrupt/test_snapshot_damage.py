@@ -92,7 +92,7 @@ def test_with_a_recomputed_trailer_the_undetected_bytes_are_the_listed_ones() ->
     data = content()
     of_them, unseen = unseen_bytes.measure(data, range(len(data)))
     listed = {each.kind: (each.bytes, each.unseen) for each in unseen_bytes.UNSEEN}
-    assert {kind: (of_them[kind], count) for kind, count in unseen.items()} == listed
+    assert {kind: (of_them[kind], unseen.get(kind, 0)) for kind in {*unseen, *listed}} == listed
 
 
 def test_the_reference_page_lists_them() -> None:

@@ -49,7 +49,10 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
         "the name of a key in etcd; `verify` notices a change only if the key has other records to compare with",
     ),
     UndetectedBytes(
-        "version", 27, 1, "the field counts the writes to a key; after a compaction, `verify` cannot recount them"
+        "version",
+        27,
+        0,
+        "none in this file; but if a compaction has left only one record of a key, `verify` cannot recount its writes",
     ),
     UndetectedBytes(
         "revision key",
