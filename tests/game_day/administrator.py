@@ -146,8 +146,7 @@ class Administrator:
             self._killed_at_sync = 0
             self._typed.clear()
             if (serving := self._cluster.serving_on(host)) is not None:  # there may never be a report
-                self._referee.check_best(serving.state)
-                self._cluster.ledger.keep_only(serving.state)
+                self._referee.accept_recovered(serving.state)
                 self._note_new_disk(host, is_backed_up=False)
         elif result.error.get("code") == "host-unreachable" and self._killed_at_sync:
             self._killed_at_sync = 0

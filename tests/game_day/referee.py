@@ -178,17 +178,32 @@ class Referee:
         elif report["lost_revisions"] is not None and result.is_acknowledged and result.writes <= old.writes:
             told, real = report["lost_revisions"], len(old.writes - result.writes)
             self.require(told >= real, f"loss: {told} revisions are reported as lost, but {real} are")
-        self.check_best(result)
+        self.accept_recovered(result)
+
+    def accept_recovered(self, result: State) -> None:
+        """Give up the writes that `result` lacks, and check that they were offered.
+
+        A recovery of the newest data asks nothing about an earlier mass deletion. So it gives up no backup from before that.
+        """
+        hidden = [self._copies[name] for name in self._hidden(result)]
+        is_newest = bool(hidden) and all(self._ledger.missing(result, copy) <= result.writes for copy in hidden)
+        saved = [self._ledger.missing(result, backup.state) for backup in self._backups.present if is_newest]
+        if not is_newest:
+            self.check_best(result)
         self._ledger.keep_only(result)
+        self._ledger.given_up = self._ledger.given_up.difference(*saved)
 
     def check_best(self, result: State) -> None:
-        hidden = [
+        for name in self._hidden(result)[-1:]:
+            self.require(False, f"best: {name} has {self._copies[name]}, which is neither serving nor was offered")
+
+    def _hidden(self, result: State) -> list[str]:
+        """The copies with writes that `result` lacks, and that were not offered either."""
+        return [
             name
             for name in self.lacking(result)
             if all(self._ledger.missing(offer, self._copies[name]) for offer in self._offered)
         ]
-        for name in hidden[-1:]:
-            self.require(False, f"best: {name} has {self._copies[name]}, which is neither serving nor was offered")
 
     def check_runs(self) -> None:
         is_alerted = self._backups.has_alerted("BackstayHistoryBreak")
