@@ -131,3 +131,26 @@ def test_a_test_that_would_escape_its_suite_fails(name: str, text: str, refusal:
     done = run_pytest(tmp_path, {name: text}, "--suite=test")
     assert done.returncode != 0
     assert refusal in done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_the_directory_of_a_fixture_ends_with_it_unless_a_test_has_failed(has_failed: bool, tmp_path: Path) -> None:
+    first = f"""
+import pytest
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("server")
+    yield
+    (directory / "log").write_text("stopped")
+
+def test_first(server):
+    assert not {has_failed}
+"""
+    second = f"""
+def test_second(tmp_path_factory):
+    assert (tmp_path_factory.getbasetemp() / "server0" / "log").exists() is {has_failed}
+"""
+    files = {"tests/unit/test_first.py": first, "tests/unit/test_second.py": second}
+    done = run_pytest(tmp_path, files, "-p", "tests.support.harness.fixture_directories", f"--basetemp={tmp_path}/base")
+    assert ("1 failed, 1 passed in" if has_failed else "2 passed in") in done.stdout
