@@ -438,7 +438,9 @@ ACCIDENTS = ["revert_one", "revert_all", "empty_etcd", "delete_namespace", "fill
 def test_the_last_backup_before_a_loss_that_nobody_accepted_is_never_deleted(set_up: str, seed: int) -> None:
     world = World(set_up, seed)
     world.live([*LIFE, *ORDINARY, *ACCIDENTS, *ACCIDENTS])
-    assert world.alerts or set_up == "no state"
+    if not world.alerts and set_up != "no state":  # hosts that are reverted to before their first backup see no break
+        assert world.losses
+        assert world.losses.keys() <= {backup.id for backup in world.gaps()}
 
 
 @pytest.mark.parametrize("seed", few(range(30), 1))
