@@ -41,6 +41,7 @@ from backstay.formats.wal import SegmentName, SnapshotRecord
 from backstay.runtime.child_processes import python_command, python_environment
 from backstay.store.base import Base
 from backstay.store.durable.base_extension import Addition, plan_addition
+from backstay.store.durable.create import FOUNDING_ENTRY
 from backstay.store.durable.disk import StoreDisk
 from backstay.store.durable.incremental_checkpoint import BuiltBase, grow_base
 from backstay.store.durable.open import DurableStore
@@ -181,6 +182,8 @@ def run_checkpoint(store: DurableStore, plan: CheckpointPlan, *, build: Builder 
 
 def _shorten_log(store: DurableStore, plan: CheckpointPlan, snap: Path) -> None:
     """Record in the log that only entries after `plan.index` are needed, and delete older segments and raft snapshots."""
+    if plan.index <= FOUNDING_ENTRY:
+        return  # a snapshot record at this entry is the sign of a restore, whose log lacks keys (`wal.follows_a_restore`)
     name = RaftSnapshotName(plan.term, plan.index)
     if not (snap / str(name)).exists():
         content = RaftSnapshot(plan.term, plan.index, plan.conf_state, raft_snapshot.encode_v2_store(plan.v2_store))

@@ -24,7 +24,7 @@ from backstay.store.durable.disk import StoreDisk
 from backstay.text.values import ClusterId
 
 FIRST_TERM = 1
-_ONLY_ENTRY = 1
+FOUNDING_ENTRY = 1
 
 Buckets = Iterator[tuple[bytes, Iterable[tuple[bytes, bytes]]]]
 
@@ -79,8 +79,8 @@ def first_log(founder: Founder) -> bytes:
             log.crc(),
             log.metadata(member.id, founder.cluster_id),
             log.snapshot(SnapshotRecord(0, 0)),
-            log.entry(LogEntry(FIRST_TERM, _ONLY_ENTRY, EntryType.CONF_CHANGE, change)),
-            log.state(HardState(FIRST_TERM, member.id, _ONLY_ENTRY)),
+            log.entry(LogEntry(FIRST_TERM, FOUNDING_ENTRY, EntryType.CONF_CHANGE, change)),
+            log.state(HardState(FIRST_TERM, member.id, FOUNDING_ENTRY)),
         )
     )
 
@@ -92,7 +92,7 @@ def empty_buckets() -> Buckets:
 
 def _buckets(member: Member) -> Buckets:
     meta = {
-        schema.CONSISTENT_INDEX: schema.encode_u64(_ONLY_ENTRY),
+        schema.CONSISTENT_INDEX: schema.encode_u64(FOUNDING_ENTRY),
         schema.TERM: schema.encode_u64(FIRST_TERM),
         schema.CONF_STATE: membership.encode_conf_state(ConfState(voters=(member.id,))),
     }

@@ -17,6 +17,7 @@ from backstay.formats import bbolt, requests, schema
 from backstay.formats.mvcc import encode_rows
 from backstay.formats.raft_snapshot import parse_name
 from backstay.runtime import native
+from backstay.snapshot.opened.data_directory import open_directory
 from backstay.store.durable import checkpoint, open_store, snapshot_file
 from backstay.store.durable.checkpoint import ChildBuilder
 from backstay.store.durable.disk import LocalStoreDisk
@@ -42,6 +43,18 @@ def test_a_checkpoint_in_a_child_keeps_everything_and_shortens_the_log(tmp_path:
     assert keys_of(again) == before | {"after": "it"}
     assert again.findings == []
     again.close()
+
+
+def test_the_log_of_a_store_that_was_defragmented_before_its_first_write_replaces_a_lost_database(
+    tmp_path: Path,
+) -> None:
+    store = open_store(tmp_path / "data")
+    checkpoint(store)
+    put(store, "key", "value")
+    store.close()
+    (tmp_path / "data/member/snap/db").unlink()
+    with open_directory(tmp_path / "data") as opened:
+        assert [record.item.value for record in opened.records()] == [b"value"]
 
 
 def test_compacted_records_are_absent_from_the_new_base(tmp_path: Path) -> None:
