@@ -161,7 +161,7 @@ def _accident(chance: random.Random, members: int) -> Accident:
 
 
 def _without_hidden_deletions(accidents: tuple[Accident, ...]) -> Iterator[Accident]:
-    """backstay only counts the keys, so many new ones hide a deletion (docs/guide/retention.md). Until a backup, few are written."""
+    """Few keys are written between a deletion and the next backup: many new ones would hide it (docs/guide/retention.md)."""
     is_unseen = False
     for accident in accidents:
         is_unseen |= accident.kind == "mass-deletion"
