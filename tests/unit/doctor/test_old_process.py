@@ -9,9 +9,13 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from backstay import errors
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose_with
-from backstay.doctor.facts import Facts
+from backstay.doctor.facts import Facts, LiveFacts
+from backstay.errors import BackstayError
+from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.health import EndpointHealth
 from backstay.host import Listener
 from backstay.host.discovery import InstallationKind
 from backstay.host.logs import Log
@@ -55,3 +59,14 @@ def test_a_process_is_not_blamed_without_proof() -> None:
     assert "port-taken" not in codes(failed_start(process_age=None))
     assert "port-taken" not in codes(replace(failed_start(), listeners=(Listener("10.0.0.1", 2379, ETCD.pid),)))
     assert "port-taken" not in codes(replace(failed_start(), live=LIVE))
+
+
+def asked_in_vain(problem: BackstayError) -> Facts:
+    health = EndpointHealth(Endpoint.parse(INSTALLATION.endpoint), problem=problem)
+    return replace(failed_start(), live=LiveFacts((health,)))
+
+
+def test_only_silence_proves_that_a_process_hangs() -> None:
+    assert "port-taken" in codes(asked_in_vain(errors.DEADLINE_EXCEEDED.error("no answer")))
+    for refusal in (errors.ENDPOINT_TLS, errors.AUTHENTICATION_FAILED, errors.CREDENTIALS_UNREADABLE):
+        assert "port-taken" not in codes(asked_in_vain(refusal.error("refused")))

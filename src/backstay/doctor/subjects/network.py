@@ -12,6 +12,7 @@ from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Move, Step, StopUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
+from backstay.doctor.subjects.process import REFUSALS
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
 from backstay.host import Listener
@@ -199,8 +200,13 @@ def is_port_taken(facts: Facts) -> bool:
 
 
 def _listener_of_old_process(facts: Facts) -> Listener | None:
-    """The socket of a silent process of this etcd, if a later start has failed to open the same port."""
-    if facts.own_answer is not None or not isinstance(log := facts.log, Log):
+    """The socket of a silent process of this etcd, if a later start has failed to open the same port.
+
+    A process that has refused our credentials, or was not asked for want of them, may serve all its other clients.
+    """
+    healths = facts.live.healths if facts.live is not None else ()
+    may_answer = facts.own_answer is not None or any(isinstance(health.problem, REFUSALS) for health in healths)
+    if may_answer or not isinstance(log := facts.log, Log):
         return None
     starts = {
         process.pid: facts.now - timedelta(seconds=process.started_seconds_ago)
