@@ -99,6 +99,19 @@ def test_a_named_backup_is_taken_as_it_is_with_a_line_about_the_log(host: Host) 
     assert "leave out --roll-forward" in host.err
 
 
+def test_the_directory_of_another_etcd_is_no_source_even_while_that_is_down(host: Host) -> None:
+    beside = host.has_directory("crashed", 1, "etcd-events")
+    assert host.plan("--data-dir", host.data)["source"] == str(beside)
+
+    units = host.plane.path("/etc/systemd/system")
+    (units / "multi-user.target.wants").mkdir(parents=True)
+    (units / "multi-user.target.wants/etcd-events.service").symlink_to("../etcd-events.service")
+    flags = "--data-dir=/var/lib/etcd-events --listen-client-urls=http://127.0.0.1:1"
+    (units / "etcd-events.service").write_text(f"[Service]\nExecStart=/usr/bin/etcd {flags}\n")
+    assert host.run("recover", "--plan", "--data-dir", host.data) == errors.SOURCE_NOT_FOUND.exit_status
+    assert host.plan("--data-dir", host.data, "--from", beside)["source"] == str(beside)
+
+
 def test_a_folder_stands_for_its_newest_good_file(host: Host) -> None:
     host.has_directory("crashed", is_damaged=True)
     first, last = host.has_file("first.db", 1, "etcd-20241120.db"), host.has_file("last.db", 2, "etcd-20241121.db")

@@ -131,8 +131,7 @@ def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
 def other_stores(facts: Facts, host: Host) -> tuple[OtherStore, ...]:
     """The data directories that no etcd uses, beside etcd's own and in the usual places; the longest history comes first."""
     found: list[OtherStore] = []
-    others = facts.discovery.others_than(facts.installation) if facts.discovery and facts.installation else ()
-    taken = {other.data_dir for other in others if other.is_enabled and other.flags}
+    taken = facts.discovery.directories_of_others(facts.installation) if facts.discovery is not None else ()
     for directory in (directory for directory in _candidates(facts, host) if directory not in taken):
         is_own = (directory == facts.data_dir and not facts.is_data_unmounted) or any(
             part in directory.name for part in _OF_RECOVERIES

@@ -1,12 +1,52 @@
-"""Whether a backup was taken from an etcd of this host. Default names and ids prove nothing, so the address decides. Pure."""
+"""Whether an address, or a backup taken from it, belongs to an etcd of this host. Default names and ids prove nothing. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 
+from backstay.etcd.connection_options import share_an_endpoint
 from backstay.host.discovery.installation import Installation
-from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, EVERYWHERE, host_of, port_of, urls_of
+from backstay.host.discovery.urls import (
+    ADVERTISED,
+    DEFAULT_PEER_URL,
+    EVERYWHERE,
+    host_of,
+    is_address,
+    needs_socket,
+    port_of,
+    urls_of,
+)
 from backstay.https.loopback import is_loopback
+
+
+def with_own_addresses(installations: Sequence[Installation]) -> list[Installation]:
+    """The installations of one host, each without the advertised addresses at which another one listens.
+
+    Copied settings often still advertise the first etcd. The second one would be taken for it, and get its backups.
+    """
+    local = (etcd for etcd in installations if etcd.data_dir is not None)
+    served = [url for etcd in local for url in etcd.client_urls if not _is_only_advertised(url, etcd)]
+
+    def is_foreign(url: str, etcd: Installation) -> bool:
+        return _is_only_advertised(url, etcd) and share_an_endpoint([url], served)
+
+    return [
+        replace(etcd, client_urls=tuple(url for url in etcd.client_urls if not is_foreign(url, etcd)))
+        for etcd in installations
+    ]
+
+
+def _is_only_advertised(url: str, etcd: Installation) -> bool:
+    """Whether `etcd` advertises `url`, but does not listen there. A name may stand for any address of the host."""
+
+    def is_in(flag: str) -> bool:
+        return url in (named.rstrip("/") for named in urls_of(etcd.flags, flag))
+
+    if etcd.has_own_network or is_in("listen-client-urls") or not is_in("advertise-client-urls"):
+        return False
+    host = "127.0.0.1" if host_of(url) == "localhost" else host_of(url)
+    return not needs_socket(etcd.flags, host if is_address(host) else "0.0.0.0", port_of(url))
 
 
 def is_on_host(url: str, etcd: Installation, addresses: Collection[str]) -> bool:

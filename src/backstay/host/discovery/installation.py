@@ -233,6 +233,11 @@ class EtcdHost:
             other for other in local if other.container or etcd.container or other.endpoint not in etcd.client_urls
         )
 
+    def directories_of_others(self, etcd: Installation | None) -> frozenset[Path]:
+        """The data directories of the other etcds that this host starts. Even while those are down, they are not for `etcd`."""
+        others = self.others_than(etcd) if etcd is not None else ()
+        return frozenset(other.data_dir for other in others if other.data_dir and other.is_enabled and other.flags)
+
     @property
     def selector(self) -> str:
         """The value of --data-dir with which other commands get `chosen`; "" if this host has no other etcd."""

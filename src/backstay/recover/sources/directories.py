@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
 from backstay.durable import is_temporary
@@ -21,13 +21,16 @@ _KEPT = ".before-recover-"
 """Parts of the names that `data_dir_swap` gives to directories."""
 
 
-def find_directories(own: MemberFiles, silent: Sequence[Mount] = ()) -> Iterator[Candidate]:
-    """The member's directory if it has any data, then the data directories beside it and inside it, unless on `silent` mounts."""
+def find_directories(own: MemberFiles, taken: Collection[Path], silent: Sequence[Mount]) -> Iterator[Candidate]:
+    """The member's directory if it has any data, then the data directories beside it and inside it.
+
+    Those that are `taken` by other etcds, and those on `silent` mounts, are left out.
+    """
     if own.database.exists() or last_write(own) is not None:
         yield of_directory(own)
     for parent in (own.directory.parent, own.directory):
         for directory in _directories(parent, silent):
-            if directory in (own.directory, own.member) or _is_unfinished(directory):
+            if directory in (own.directory, own.member, *taken) or _is_unfinished(directory):
                 continue
             files = MemberFiles.of(directory, _log_of(directory, own))
             with contextlib.suppress(OSError):  # another user's directory

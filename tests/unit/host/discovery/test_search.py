@@ -8,7 +8,7 @@ import pytest
 
 from backstay import errors
 from backstay.errors.findings import Severity
-from backstay.host.discovery import HostFiles, InstallationKind, discover, etcd_flags
+from backstay.host.discovery import Discovery, HostFiles, InstallationKind, discover, etcd_flags
 from backstay.host.discovery.host_files import Presence
 from tests.support.hosts.discovery_host import (
     HEALTHCHECK,
@@ -250,6 +250,39 @@ def test_the_kind_selects_one_of_two_installations_and_both_are_reported(host: H
     assert [each.kind for each in found.found] == [InstallationKind.STATIC_POD, InstallationKind.SYSTEMD]
     assert found.chosen is found.found[0]
     assert any("also found and not used: systemd unit" in reason for reason in found.reasons)
+
+
+def with_second_etcd(host: Host, listens: str, advertises: str) -> Discovery:
+    """A host with kubeadm's etcd at port 2379 of 127.0.0.1 and 10.0.0.10, and a second etcd, which is selected."""
+    flags = f"--data-dir=/srv/etcd --listen-client-urls={listens} --advertise-client-urls={advertises}"
+    host.kubeadm().write({UNIT: f"[Service]\nExecStart=/usr/bin/etcd {flags}\n"}).directory("srv/etcd")
+    return discover(host.root, data_dir=host.root / "srv/etcd")
+
+
+@pytest.mark.parametrize("copied", ["https://localhost:2379", "https://127.0.0.1:2379/", "https://10.0.0.10:2379"])
+@pytest.mark.parametrize(
+    ("listens", "own"),
+    [
+        ("https://127.0.0.1:22379", "https://127.0.0.1:22379"),
+        ("https://0.0.0.0:22379", "https://127.0.0.1:22379"),
+        ("https://10.0.0.11:2379", "https://10.0.0.11:2379"),
+    ],
+)
+def test_an_advertised_address_belongs_to_the_etcd_that_listens_there(
+    host: Host, listens: str, own: str, copied: str
+) -> None:
+    found = with_second_etcd(host, listens, copied)
+    first, second = found.found
+    assert (first.client_urls, second.client_urls) == (("https://127.0.0.1:2379", "https://10.0.0.10:2379"), (own,))
+    assert found.others_than(second) == (first,)
+
+
+@pytest.mark.parametrize(
+    ("listens", "advertises"),
+    [("https://127.0.0.1:22379", "https://balancer:2379"), ("https://0.0.0.0:2379", "https://10.0.0.10:2379")],
+)
+def test_an_etcd_keeps_an_advertised_address_that_may_be_its_own(host: Host, listens: str, advertises: str) -> None:
+    assert advertises in with_second_etcd(host, listens, advertises).found[1].client_urls
 
 
 def test_the_installation_with_a_data_directory_is_preferred(host: Host) -> None:
