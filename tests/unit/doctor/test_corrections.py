@@ -283,11 +283,10 @@ def test_an_etcd_that_somebody_has_started_by_hand_is_found(tmp_path: Path) -> N
         7, "etcd", ("etcd", "--name=a", "--listen-client-urls=http://127.0.0.1:5879"), 0, variables={"PWD": "/srv"}
     )
     started = Mock(root=tmp_path, path=LocalHost(tmp_path).path, processes=lambda: (process,))
-    found = machine.started_by_hand(started)
-    assert found is not None
+    (found,) = machine.started_by_hand(started)
     assert (found.process, found.endpoint, found.data_dir) == (7, "http://127.0.0.1:5879", tmp_path / "srv/a.etcd")
     (tmp_path / "proc/7/root").mkdir(parents=True)  # as in a container, for example of kind
-    assert machine.started_by_hand(started) is None
+    assert machine.started_by_hand(started) == []
 
 
 def test_the_only_data_is_copied_out_of_a_container_that_no_longer_starts(tmp_path: Path) -> None:

@@ -26,6 +26,7 @@ from backstay.host.accounts import ids_of
 from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, settled_readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_ORDER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, systemd, systemd_unit
+from backstay.host.discovery.identity import with_own_addresses
 from backstay.host.discovery.manual_start import read_process
 from backstay.host.discovery.pod_manifest import mapping_of, read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
@@ -194,19 +195,21 @@ def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
 
 def unmanaged_etcd(found: EtcdHost, options: ConnectionOptions | None, host: Host) -> Installation | None:
     """The process that `doctor` examines if there is neither an installation nor an address."""
-    return started_by_hand(host) if found.chosen is None and found.server is None and options is None else None
+    is_last_resort = found.chosen is None and found.server is None and options is None
+    return next(iter(started_by_hand(host)), None) if is_last_resort else None
 
 
-def started_by_hand(host: Host) -> Installation | None:
-    """An etcd that runs without a unit or a manifest. The settings of one in a container, as of kind, name other files."""
+def started_by_hand(host: Host) -> list[Installation]:
+    """The etcds of a host without a unit or a manifest. The settings of one in a container, as of kind, name other files."""
+    files, found = HostFiles(host.root), []
     for process in host.processes():
         root, log = host.path(f"/proc/{process.pid}/root"), host.path(f"/proc/{process.pid}/fd/2")
         if process.name == "etcd" and not process.is_workload:
             with contextlib.suppress(OSError, ValueError):
                 if not os.path.lexists(root) or root.samefile(host.root):
                     output = log.resolve() if log.is_file() else None
-                    return read_process(HostFiles(host.root), process.pid, process.arguments, process.variables, output)
-    return None
+                    found.append(read_process(files, process.pid, process.arguments, process.variables, output))
+    return with_own_addresses(found)
 
 
 def is_closed(path: Path) -> bool:

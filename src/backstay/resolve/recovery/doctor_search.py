@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.backup.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
-from backstay.doctor.probes.machine import unmanaged_etcd
+from backstay.doctor.probes.machine import started_by_hand, unmanaged_etcd
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
@@ -21,7 +21,7 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host
-from backstay.host.discovery import Installation, discover
+from backstay.host.discovery import EtcdHost, Installation, discover
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.retention.break_holds import Suspicion
 from backstay.resolve.clusters import reach
@@ -83,8 +83,7 @@ def search_for(
         pass
     except errors.BackstayError as problem:
         notes = (*notes, f"the members were not asked: {problem}")
-    etcd = discovery.chosen or unmanaged_etcd(discovery, options, host)
-    urls = _examined_urls(etcd, connection, options)
+    etcd, urls = _examined(discovery, connection, options, host)
     places = find_configured_backups(urls, environment, host) if etcd or urls else ConfiguredBackups()
     if places.repositories:
         notes = (
@@ -100,7 +99,7 @@ def search_for(
     cluster = places.cluster
     remembered = own_backups(etcd, access, host, cluster.name if cluster else "")
     last_backups = tuple(backups[-1] for backups in remembered) or _before_upgrade(cluster, access)
-    if connection.names_etcd and not _reaches(options, discovery.chosen):
+    if connection.names_etcd and discovery.chosen is not None and not _reaches(options, discovery.chosen):
         last_backups = ()  # the user has named another etcd
     return Search(
         discovery,
@@ -120,13 +119,15 @@ def search_for(
     )
 
 
-def _examined_urls(
-    etcd: Installation | None, connection: ConnectionSettings, options: ConnectionOptions | None
-) -> tuple[str, ...]:
-    """The addresses of the etcd that `doctor` examines, however it was found. This host may make the backups of a remote one."""
-    if etcd is not None:
-        return etcd.client_urls
-    return connection.endpoints or (tuple(map(str, options.endpoints)) if options is not None else ())
+def _examined(
+    discovery: EtcdHost, connection: ConnectionSettings, options: ConnectionOptions | None, host: Host
+) -> tuple[Installation | None, tuple[str, ...]]:
+    """The etcd that `doctor` examines, and all its addresses, however it was found. This host may back up a remote one."""
+    if etcd := discovery.chosen or unmanaged_etcd(discovery, options, host):
+        return etcd, etcd.client_urls
+    asked = connection.endpoints or (tuple(map(str, options.endpoints)) if options is not None else ())
+    etcd = next((each for each in started_by_hand(host) if share_an_endpoint(asked, each.client_urls)), None)
+    return etcd, (*asked, *(etcd.client_urls if etcd is not None else ()))
 
 
 def _existing(path: Path) -> Path:
@@ -135,8 +136,8 @@ def _existing(path: Path) -> Path:
     return path
 
 
-def _reaches(options: ConnectionOptions | None, etcd: Installation | None) -> bool:
-    return options is not None and etcd is not None and share_an_endpoint([str(options.endpoints[0])], etcd.client_urls)
+def _reaches(options: ConnectionOptions | None, etcd: Installation) -> bool:
+    return options is not None and share_an_endpoint([str(options.endpoints[0])], etcd.client_urls)
 
 
 def _proven_breaks(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:
