@@ -326,6 +326,8 @@ class Facts:
     unreadable: tuple[Path, ...] = ()
     """Manifests and data that doctor's own user may not read."""
     lock: LockHolder | None = None
+    removed_database: Path | None = None
+    """A link to the database that etcd has open, if that file is no longer in its data directory."""
 
     # The data
     stored: Maybe[StoredFacts] | None = None

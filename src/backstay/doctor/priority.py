@@ -30,6 +30,8 @@ RULES = (
     disk.silent_mount,
     installation.repair_open,
     installation.recovery_open,
+    # Most other advice restarts etcd, which would lose this data.
+    data.data_removed,
     # Is there an etcd to examine?
     last_words.server_refuses,
     installation.masked,

@@ -210,6 +210,10 @@ class Host(Protocol):
         """The process that has locked the file at `path`; None if there is no lock, or if the system does not report locks."""
         ...
 
+    def open_files(self, pid: int) -> Mapping[Path, str]:
+        """For each descriptor of a process, the link that leads to its file, and the file's name. Empty if they cannot be read."""
+        ...
+
     def journal(self, unit: str) -> tuple[str, ...]:
         """The newest lines of `unit` in systemd's journal, oldest first, each after its time; empty if there is no journal."""
         ...

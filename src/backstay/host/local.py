@@ -6,6 +6,7 @@ import ctypes
 import os
 import shutil
 import sys
+from collections.abc import Mapping
 from pathlib import Path, PurePath
 
 from backstay import errors
@@ -106,6 +107,9 @@ class LocalHost:
         except OSError:
             return None
         return procfs.lock_holder(self._proc, status.st_dev, status.st_ino)
+
+    def open_files(self, pid: int) -> Mapping[Path, str]:
+        return {Path(link): name for link, name in procfs.descriptors(self._proc, pid)}
 
     def journal(self, unit: str) -> tuple[str, ...]:
         journalctl = shutil.which("journalctl")

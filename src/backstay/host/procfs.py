@@ -131,23 +131,23 @@ def _rows(proc: Path) -> Iterator[Socket]:
             )
 
 
+def descriptors(proc: Path, pid: int) -> Iterator[tuple[str, str]]:
+    """The link of each descriptor of a process, with its target. The name of a deleted file ends with " (deleted)"."""
+    directory = f"{proc}/{pid}/fd"
+    try:
+        numbers = os.listdir(directory)
+    except OSError:
+        return  # another user's process, or it has ended
+    for number in numbers:
+        # A descriptor that was closed in the meantime is skipped. In our own process, there is always such a descriptor,
+        # because listing the directory needs one.
+        with contextlib.suppress(OSError):
+            yield f"{directory}/{number}", os.readlink(f"{directory}/{number}")
+
+
 def socket_owners(proc: Path) -> dict[str, int]:
     """The process id for the inode of each socket. Sockets of processes that this user may not see are missing."""
-    owners = {}
-    for pid in _pids(proc):
-        directory = f"{proc}/{pid}/fd"
-        try:
-            descriptors = os.listdir(directory)
-        except OSError:
-            continue  # another user's process, or it has ended
-        for descriptor in descriptors:
-            # A descriptor that was closed in the meantime is skipped. In our own process, there is always such a descriptor,
-            # because listing the directory needs one.
-            with contextlib.suppress(OSError):
-                link = os.readlink(f"{directory}/{descriptor}")
-                if link.startswith("socket:["):
-                    owners[link[8:-1]] = pid
-    return owners
+    return {name[8:-1]: pid for pid in _pids(proc) for _, name in descriptors(proc, pid) if name.startswith("socket:[")}
 
 
 def addresses(proc: Path) -> frozenset[str]:

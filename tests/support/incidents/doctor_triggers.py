@@ -160,6 +160,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "manifest-missing": lambda: down(kind=InstallationKind.KUBEADM_FILES),
     "recovery-open": lambda: facts(open_recovery="--resume"),
     "data-elsewhere": lambda: facts(other_stores=(OtherStore(Path("/var/lib/etcd-real"), 900_000),)),
+    "data-removed": lambda: facts(removed_database=Path("/proc/7/fd/10")),
     "data-unmounted": lambda: facts(
         installation=replace(INSTALLATION, unmounted=("data-dir",), flags={"data-dir": "/var/lib/elsewhere"})
     ),

@@ -32,7 +32,7 @@ from backstay.host.discovery.pod_manifest import mapping_of, read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
 from backstay.host.member.find import Members
 from backstay.host.member.kubelet import expired_certificate
-from backstay.host.member.processes import runs_program
+from backstay.host.member.processes import removed_database, runs_program
 from backstay.host.service_commands import manager_of
 from backstay.host.silent_mounts import is_below
 from backstay.recover import journal
@@ -90,14 +90,16 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
 
 
 def with_processes(facts: Facts, host: Host) -> Facts:
-    """Add the processes, their sockets, and the lock on the database."""
+    """Add the processes, their sockets, and their hold on the database."""
     etcd, listeners, processes = facts.installation, host.listeners(), host.processes()
-    lock, strangers = None, set()
+    lock, strangers, removed = None, set(), None
     if etcd is not None and etcd.data_dir is not None:
         lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db")
         member = Members(host).of_installation(etcd)
         etcds = (process for process in processes if runs_program(process, "etcd") and process.pid != etcd.process)
         strangers = {process.pid for process in etcds if member.owns(process) is False}
+        own = (process for process in processes if not facts.is_data_unmounted and member.owns(process) is True)
+        removed = next(filter(None, (removed_database(host, one, member.data_directories) for one in own)), None)
     ports = {port_of(etcd.endpoint)} if etcd is not None else set()
     ports |= {port for _, _, port in listening(facts.flags) if not facts.serves}
     return replace(
@@ -107,6 +109,7 @@ def with_processes(facts: Facts, host: Host) -> Facts:
         connections=tuple(connection for port in sorted(ports) for connection in host.connections(port)),
         strangers=frozenset(strangers),
         lock=lock,
+        removed_database=removed,
     )
 
 

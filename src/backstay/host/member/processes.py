@@ -11,6 +11,8 @@ from backstay.errors.unknown import Maybe, Unknown
 from backstay.host import Host, Process
 from backstay.host.discovery import HostFiles, etcd_flags
 
+_DELETED = " (deleted)"
+
 
 def runs_program(process: Process, program: str) -> bool:
     """Whether `process` runs `program` for this host, and not in a user's pod or in a lab."""
@@ -66,3 +68,25 @@ def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Ma
         return ours.samefile(process.container_root / named.lstrip("/"))
     except OSError as problem:
         return unknown_owner(process, f"its data directory cannot be compared with {ours}: {problem.strerror}")
+
+
+def removed_database(host: Host, process: Process, names: Sequence[str]) -> Path | None:
+    """A link to the database that `process` has open, if that file was deleted, or is no longer in the directory with `names`.
+
+    None without proof: a start script may have given the process another directory than the one that we know. After a snapshot
+    from the leader, etcd has the old and the new database open for a while.
+    """
+    files = host.open_files(process.pid)
+    links = [link for link, name in files.items() if name.removesuffix(_DELETED).endswith("/snap/db")]
+    if not links or not names:
+        return None
+    if all(files[link].endswith(_DELETED) for link in links):
+        return links[0]
+    named = data_directory_of(process)
+    if isinstance(named, Unknown) or named not in map(posixpath.normpath, names):
+        return None
+    database = Path(names[-1], "member", "snap", "db")
+    try:
+        return None if database.exists() and any(map(database.samefile, links)) else links[0]
+    except OSError:
+        return None

@@ -1,0 +1,77 @@
+"""etcd serves from its open files after somebody has removed them. doctor says so, and its advice keeps every write."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.harness.sampling import also_in_integration
+from tests.support.hosts.supervised_hosts import Host
+from tests.support.incidents.generated_incidents import RELEASES, Incident, staged
+
+
+def delete(host: Host) -> None:
+    shutil.rmtree(host.data / "member")
+
+
+def move(host: Host) -> None:
+    (host.data / "member").rename(host.root / "moved")
+
+
+def replace_by_copy(host: Host) -> None:
+    move(host)
+    shutil.copytree(host.root / "moved/snap", host.data / "member/snap")
+
+
+def doctor(host: Host) -> dict[str, Any]:
+    return json.loads(host.backstay("doctor", "-o", "json").out)
+
+
+def evidence(host: Host) -> list[str]:
+    return [found["evidence"] for found in doctor(host)["findings"] if found["code"] == "data-removed"]
+
+
+CASES = [
+    Incident("unit", 1, RELEASES[0]),
+    Incident("unit", 3, RELEASES[1]),
+    Incident("pod", 1, RELEASES[2]),
+    Incident("pod", 3, RELEASES[0]),
+]
+
+
+@pytest.mark.parametrize("remove", also_in_integration([delete, replace_by_copy], 1))
+@pytest.mark.parametrize("incident", CASES, ids=str)
+def test_the_advice_saves_what_only_the_process_has(
+    incident: Incident, remove: Callable[[Host], None], tmp_path: Path
+) -> None:
+    with staged(incident, tmp_path) as site:
+        host, file = site.subject, tmp_path / "saved.db"
+        remove(host)
+        site.write()
+        said = doctor(host)
+        assert (said["cause"], said["repair"]) == ("wrong-directory", None)
+        assert said["decision"].startswith("do not stop or restart etcd")
+
+        site.run("snapshot", "save", file)
+        source = ("--join", site.others[0].plane.endpoint) if site.others else ("--from", file)
+        site.run("recover", *source, *(() if site.others else ("--cluster-name", host.name)), "--yes")
+        assert (host.served(30), doctor(host)["cause"]) == (site.acknowledged, "none")
+
+
+@pytest.mark.parametrize("setup", ["unit", "pod", "container"])
+def test_a_directory_that_is_moved_back_needs_nothing_else(setup: str, tmp_path: Path) -> None:
+    with staged(Incident(setup, 1, RELEASES[0], "defragment"), tmp_path) as site:
+        host = site.subject
+        assert not evidence(host)
+        move(host)
+        (found,) = evidence(host)
+        (link,) = re.findall(r"/proc/\d+/fd/\d+", found)
+        assert Path(link).samefile(host.root / "moved/snap/db")
+        (host.root / "moved").rename(host.data / "member")
+        assert not evidence(host)
