@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import product
 from typing import Any, NamedTuple
 
@@ -85,9 +85,11 @@ class Search:
         self.after: dict[State, list[State]] = {}
         """From each state, those that follow without a loss."""
         self.came_from: dict[State, tuple[State, Event, Sequence[int]]] = {}
-        self._may_found = lru_cache(None)(self._asked_to_found)
-        self._counts = lru_cache(None)(self._asked_whether_it_counts)
-        self._binds = lru_cache(None)(self._asked_whether_it_binds)
+        # Five hosts reach very many states, but these consist of few different hosts: each answer is computed once.
+        self._may_found = cache(self.may_found)
+        self._after_voting = cache(self.after_voting)
+        self._after_reading = cache(self.after_reading)
+        self._essential = cache(self.essential)
 
     def run(self, events: int = 1_000) -> int:
         """Visit every state that comes after at most so many events; gives their number."""
@@ -208,34 +210,37 @@ class Search:
     def vote(
         self, state: State, number: int, mode: Mode, chosen: int, behind: frozenset[int], *, is_released: bool
     ) -> tuple[Event, State]:
-        host, name = state[number], NAMES[number]
-        hosts = list(state)
-        has_founded = mode is Mode.STOPPED
+        hosts = []
         for other, each in enumerate(state):
-            if other == number or each.mode not in (Mode.RUNS, Mode.STANDS):
-                continue
-            at = RELEASED if is_released else EARLIER if other in behind else LATER
-            vote = Vote(name, NAMES[chosen] if chosen != NOBODY else "", at, has_founded)
-            voter = self.voter(other, each)
-            if not self._counts(voter, vote):
-                continue
-            line = Line.RELEASED if is_released else Line.OPEN if chosen == NOBODY else Line.NAMED
-            lines = each.lines
-            if chosen in (NOBODY, other) and line > lines[number]:
-                lines = (*lines[:number], line, *lines[number + 1 :])
-            is_bound = each.bound != NOBODY and self._binds(voter, vote)
-            hosts[other] = each._replace(lines=lines, bound=each.bound if is_bound else NOBODY)
-        voter = Voter(name, LATER)
-        kept = tuple(
-            line if line and (other in behind or self.still_counts(voter, other, line)) else Line.NONE
-            for other, line in enumerate(host.lines)
-        )
-        hosts[number] = Host(mode, chosen, host.is_open or chosen == NOBODY, True, kept)
+            if other == number:
+                hosts.append(self._after_voting(number, each, mode, chosen, behind))
+            else:
+                at = RELEASED if is_released else EARLIER if other in behind else LATER
+                hosts.append(self._after_reading(other, each, number, mode, chosen, at))
         text = "{} stands by for {}" + " (released version)" * is_released
         return (text, number, chosen), tuple(hosts)
 
-    def still_counts(self, voter: Voter, other: int, line: Line) -> bool:
-        return self._counts(voter, self.line(voter.name, other, line))
+    def after_voting(self, number: int, host: Host, mode: Mode, chosen: int, behind: frozenset[int]) -> Host:
+        """The host after its own vote, with the lines that it can still use."""
+        voter = Voter(NAMES[number], LATER)
+        kept = tuple(
+            line if line and (other in behind or self.counts(voter, self.line(voter.name, other, line))) else Line.NONE
+            for other, line in enumerate(host.lines)
+        )
+        return Host(mode, chosen, host.is_open or chosen == NOBODY, True, kept)
+
+    def after_reading(self, number: int, host: Host, author: int, mode: Mode, chosen: int, at: int) -> Host:
+        """The host after it has read the vote of `author`, who is now in `mode`, for `chosen`."""
+        vote = Vote(NAMES[author], NAMES[chosen] if chosen != NOBODY else "", at, mode is Mode.STOPPED)
+        voter = self.voter(number, host)
+        if host.mode not in (Mode.RUNS, Mode.STANDS) or not self.counts(voter, vote):
+            return host
+        line = Line.RELEASED if at == RELEASED else Line.OPEN if chosen == NOBODY else Line.NAMED
+        lines = host.lines
+        if chosen in (NOBODY, number) and line > lines[author]:
+            lines = (*lines[:author], line, *lines[author + 1 :])
+        is_bound = host.bound != NOBODY and first_member.bound_to(voter, [vote], (), NOW)
+        return host._replace(lines=lines, bound=host.bound if is_bound else NOBODY)
 
     def line(self, name: str, other: int, line: Line) -> Vote:
         return Vote(NAMES[other], name if line is Line.NAMED else "", RELEASED if line is Line.RELEASED else LATER)
@@ -244,13 +249,10 @@ class Search:
         bound = NAMES[host.bound] if host.bound != NOBODY else ""
         return Voter(NAMES[number], EARLIER if host.has_voted else NEVER, bound, host.is_open)
 
-    def _asked_whether_it_counts(self, voter: Voter, vote: Vote) -> bool:
+    def counts(self, voter: Voter, vote: Vote) -> bool:
         return any(first_member.counted(voter, [vote], NOW))
 
-    def _asked_whether_it_binds(self, voter: Voter, vote: Vote) -> bool:
-        return bool(first_member.bound_to(voter, [vote], (), NOW))
-
-    def _asked_to_found(
+    def may_found(
         self, number: int, lines: tuple[Line, ...], is_open: bool, has_voted: bool, gone: frozenset[int]
     ) -> bool:
         voter = Voter(NAMES[number], EARLIER if has_voted else NEVER, "", is_open)
@@ -260,47 +262,24 @@ class Search:
 
     def normal(self, state: State) -> tuple[State, Sequence[int]]:
         """The state without what cannot matter any more, and with its hosts in one order."""
-        hosts = []
-        for host in state:
-            bound = host.bound
-            if host.mode in (Mode.RUNS, Mode.STANDS):
-                if bound != NOBODY and state[bound].mode is Mode.GONE:
-                    voter = Voter("", EARLIER, NAMES[bound])
-                    bound = bound if first_member.bound_to(voter, (), {NAMES[bound]}, NOW) else NOBODY
-                hosts.append(host._replace(bound=bound))
-            elif host.mode is Mode.FOUNDS:
-                hosts.append(host)
-            else:
-                hosts.append(Host(host.mode, bound, host.is_open, host.has_voted, self.none))
-        counts = [sorted(host.lines[number] for host in hosts) for number in range(self.count)]
-        followers = [sorted(host.mode for host in hosts if host.bound == number) for number in range(self.count)]
-        marks = [
-            (
-                host.mode,
-                host.bound != NOBODY,
-                host.is_open,
-                host.has_voted,
-                sorted(host.lines),
-                counts[number],
-                followers[number],
-            )
-            for number, host in enumerate(hosts)
-        ]
-        order = sorted(range(self.count), key=marks.__getitem__)
-        place = [0] * self.count
-        for new, old in enumerate(order):
-            place[old] = new
-        after = tuple(
-            Host(
-                hosts[old].mode,
-                place[hosts[old].bound] if hosts[old].bound != NOBODY else NOBODY,
-                hosts[old].is_open,
-                hosts[old].has_voted,
-                tuple([hosts[old].lines[each] for each in order]),
-            )
-            for old in order
-        )
-        return after, order
+        hosts = [self._essential(host, state[host.bound].mode) for host in state]
+        followers: list[list[Mode]] = [[] for _ in range(self.count + 1)]  # the last list is that of NOBODY
+        for host in hosts:
+            followers[host.bound].append(host.mode)
+        given = zip(*[host.lines for host in hosts], strict=True)
+        marks = list(zip(map(own_mark, hosts), map(sorted, given), map(sorted, followers), strict=False))
+        order = tuple(sorted(range(self.count), key=marks.__getitem__))
+        return tuple([renumbered(hosts[old], order) for old in order]), order
+
+    def essential(self, host: Host, mode_of_bound: Mode) -> Host:
+        """The host without what cannot matter any more."""
+        if host.mode not in (Mode.RUNS, Mode.STANDS):
+            return host if host.mode is Mode.FOUNDS else host._replace(lines=self.none)
+        if host.bound != NOBODY and mode_of_bound is Mode.GONE:
+            voter = Voter("", EARLIER, NAMES[host.bound])
+            if not first_member.bound_to(voter, (), {voter.founder}, NOW):
+                return host._replace(bound=NOBODY)
+        return host
 
     def clusters(self, state: State) -> int:
         """How many clusters acknowledge writes, or would as soon as somebody starts them."""
@@ -316,6 +295,19 @@ class Search:
                 living = sum(mode is not Mode.GONE for mode in members)
                 found += 2 * living > len(members)
         return found
+
+
+@cache
+def own_mark(host: Host) -> tuple[int, ...]:
+    """What is true of this host however the hosts are numbered."""
+    return (host.mode, host.bound != NOBODY, host.is_open, host.has_voted, *sorted(host.lines))
+
+
+@lru_cache(500_000)
+def renumbered(host: Host, order: tuple[int, ...]) -> Host:
+    """The host after the hosts were put into `order`, which lists their old numbers."""
+    bound = order.index(host.bound) if host.bound != NOBODY else NOBODY
+    return host._replace(bound=bound, lines=tuple(host.lines[old] for old in order))
 
 
 def changed(state: State, number: int, host: Host) -> State:

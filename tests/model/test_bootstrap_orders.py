@@ -37,7 +37,9 @@ def test_five_hosts_bootstrap_one_cluster_in_the_first_events() -> None:
 
 
 @pytest.mark.soak
+@pytest.mark.timeout(3600)
 def test_five_hosts_bootstrap_one_cluster_in_every_order_of_events() -> None:
+    """These 1.4 million states take a quarter of an hour of processor time."""
     search(5)
 
 
