@@ -103,7 +103,12 @@ class Administrator:
         )
         if not self._incident.faults:
             errors = [each["code"] for each in report["findings"] if each["severity"] == "error"]
-            self._require(not errors, f"a healthy cluster gets an ERROR: {errors}")
+            if self._incident.probe == "peer-port-refused" and host is self._site.subject and self._site.others:
+                # This is no failed probe, but the firewall that doctor looks for. A silent port still accepts connections.
+                self._require(errors == ["not-healthy"], f"a firewall gets the errors {errors}")
+                self._require(f"{host.name} cannot connect" in report["sentence"], "the closed port is not named")
+            else:
+                self._require(not errors, f"a healthy cluster gets an ERROR: {errors}")
         advice = f"{line}. {report.get('decision')}"
         self._require(not _ABOUT_ALL_DATA.search(advice), "the advice is to give up the data of the other members")
         self._require(None not in kinds_of(line), "NEXT is of none of the three kinds")
