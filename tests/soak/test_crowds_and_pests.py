@@ -28,7 +28,7 @@ BEGINNING = http2_bytes.PREFACE + http2_bytes.frame(4, 0, 0, b"")
 GET = b"\x00\x00\x00\x00\x03\x0a\x01k"
 HALF = b"\x00\x00\x10\x00\x00" + bytes(16_000)
 KEPT_BYTES = 256 << 20
-"""What is kept at most of requests that are not all there."""
+"""The limit for requests that are incomplete, or that wait until their client reads its answers (docs/hostile-clients.md)."""
 
 
 def is_served(server: EtcdProcess) -> None:
@@ -114,6 +114,6 @@ def test_a_flooding_client_does_not_harm_other_clients(newest_peer: Peer, start_
     for pest in pests:
         pest.join()
     grown = resident(server) - before
-    most = PEST_BYTES + (KEPT_BYTES if kind in ("half messages", "open calls") else 0)
+    most = PEST_BYTES + (KEPT_BYTES if kind in ("unread answers", "half messages", "open calls") else 0)
     assert grown < most, f"{grown >> 20} MiB more memory"
     assert served > 1, f"the slowest of the others waited {slowest:.2f} s"
