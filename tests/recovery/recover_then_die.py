@@ -34,8 +34,9 @@ def main(root: str, snapshot: str, etcd: str, version: str, line: str, late: str
 
     options = RecoverOptions(Path(snapshot), program=EtcdProgram(Path(etcd), version))
     try:
+        began = recovery_on(host).moment()
         with recovery_on(host).planning():
-            plan = plan_on(host, options)
+            plan = plan_on(host, options, began=began)
         time.sleep(float(late))
         recovery_on(host, die_in_time).begin(plan)
     except BackstayError as problem:

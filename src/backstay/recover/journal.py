@@ -74,6 +74,12 @@ class RecoveryJournal(Journal):
         """The time at which the recovery began, after the user had confirmed the plan."""
         return datetime.fromisoformat(self._lines[0]["at"])
 
+    @property
+    def visible_since(self) -> datetime:
+        """A time at which other processes could read this journal. `began` is earlier: a slow disk may take seconds to store it."""
+        first_step = (datetime.fromisoformat(line["at"]) for line in self._lines[1:2] if line["kind"] == "began")
+        return max((self.began, *first_step))
+
     def ended(self, step: str) -> datetime | None:
         """The time at which `step` was done; None if it is not done yet."""
         times = [line["at"] for line in self._lines if line["kind"] == "done" and line["step"] == step]

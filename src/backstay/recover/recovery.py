@@ -157,7 +157,7 @@ class Recovery:
             newest = journals.newest(self._tools.host.path(journals.DIRECTORY), self._tools.disk, clock)
             if newest is None:
                 break
-            newest_began = max(newest.began, datetime.fromisoformat(newest.plan.began))
+            newest_began = max(newest.visible_since, datetime.fromisoformat(newest.plan.began))
             if newest_began > now:
                 return newest_began + _ONE_SECOND
             if newest.plan.id != now.strftime(ID_FORMAT):
@@ -562,7 +562,7 @@ def _refuse_unresumable(journal: RecoveryJournal) -> None:
 
 def _refuse_overtaken(plan: HostPlan, newest: RecoveryJournal | None) -> None:
     """Raise `RECOVERY_OVERTAKEN` if another recovery has begun since the plan was made: two people may plan at once."""
-    if newest is not None and (newest.began >= datetime.fromisoformat(plan.began) or newest.plan.id >= plan.id):
+    if newest is not None and (newest.visible_since >= datetime.fromisoformat(plan.began) or newest.plan.id >= plan.id):
         raise errors.RECOVERY_OVERTAKEN.error(
             f"another recovery of this host has begun in the meantime: {newest.plan.id}", where=str(newest.path)
         )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import datetime
 from pathlib import Path
 
 from backstay.cluster.etcd_binary import EtcdProgram
@@ -30,10 +31,10 @@ def recovery_on(host: Host, after_line: Callable[[str, str], None] = lambda kind
     return Recovery(RecoveryTools(host, LocalDisk(), SystemClock(), SilentProgress(), after_line=after_line))
 
 
-def plan_on(host: Host, options: RecoverOptions, *, typed: str = "") -> RecoverPlan:
+def plan_on(host: Host, options: RecoverOptions, *, typed: str = "", began: datetime | None = None) -> RecoverPlan:
     """The plan, after every refusal."""
     clock = SystemClock()
-    began = clock.now()
+    began = began or clock.now()
     facts = gather_facts(options, host, clock, SilentProgress(), recovery_on(host).stopped())
     refuse_unasked(facts, typed, options.gone)
     return make_plan(facts, options, began, host.root)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import re
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -111,6 +112,19 @@ def test_a_plan_from_before_another_recovery_is_not_carried_out(plan: RecoverPla
     written.add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(LocalHost(plan.host_root)).begin(plan)
+    assert refused.value.kind is errors.RECOVERY_OVERTAKEN
+
+
+def test_a_recovery_whose_journal_was_not_yet_on_disk_overtakes_a_plan_too(plan: RecoverPlan) -> None:
+    """The second person began to plan after the first line of the journal got its time, but before the disk had stored it."""
+    host = LocalHost(plan.host_root)
+    with exclusive(host, DISK) as directory:
+        first = journal.create(directory, replace(plan, id="20200101T000000Z"), DISK, CLOCK)
+        second = replace(plan, began=(first.began + timedelta(microseconds=1)).isoformat())
+        first.add("began", step="check")
+        first.add("finished", report={})
+    with pytest.raises(BackstayError) as refused:
+        recovery_on(host).begin(second)
     assert refused.value.kind is errors.RECOVERY_OVERTAKEN
 
 
