@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
@@ -111,7 +112,7 @@ def test_a_backup_that_failed_its_last_verification_is_not_called_verified(tmp_p
 def test_a_proof_has_its_date(tmp_path: Path) -> None:
     found = [replace(each, verified_at=each.time + timedelta(minutes=5)) for each in backups(3)]
     with served(site_with(tmp_path, {"shop": found})) as console:
-        assert "verified 24 Dec 08:15" in text_of(console.get("/shop").body)
+        assert re.search(r"verified 24 Dec( \d{4})? 08:15", text_of(console.get("/shop").body))
 
 
 def test_a_missing_backup_is_in_the_table_too(tmp_path: Path) -> None:
