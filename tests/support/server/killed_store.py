@@ -21,17 +21,17 @@ def kill_again_and_again(data: Path, kills: int, seed: int) -> None:
     for _ in range(kills):
         wanted = chance.randint(1, 700)
         command = [sys.executable, "-m", "tests.crash.write_until_killed", str(data)]
-        writer = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL)
-        assert writer.stdout is not None
-        for line in writer.stdout:
-            acknowledged = int(line)
-            wanted -= 1
-            if not wanted:
-                break
-        writer.kill()
-        rest = writer.stdout.read().split()
-        writer.stdout.close()
-        writer.wait()
+        with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL) as writer:
+            assert writer.stdout is not None
+            try:
+                for line in writer.stdout:
+                    acknowledged = int(line)
+                    wanted -= 1
+                    if not wanted:
+                        break
+            finally:
+                writer.kill()
+            rest = writer.stdout.read().split()
         assert not wanted, "the writer ended by itself"
         acknowledged = max(acknowledged, *map(int, rest)) if rest else acknowledged
         store = open_store(data, options=OPTIONS)
