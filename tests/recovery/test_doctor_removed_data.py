@@ -20,8 +20,12 @@ def delete(host: Host) -> None:
     shutil.rmtree(host.data / "member")
 
 
-def move(host: Host) -> None:
-    (host.data / "member").rename(host.root / "moved")
+def delete_log(host: Host) -> None:
+    shutil.rmtree(host.data / "member/wal")
+
+
+def move(host: Host, part: str = "member") -> None:
+    (host.data / part).rename(host.root / "moved")
 
 
 def replace_by_copy(host: Host) -> None:
@@ -45,7 +49,7 @@ CASES = [
 ]
 
 
-@pytest.mark.parametrize("remove", also_in_integration([delete, replace_by_copy], 1))
+@pytest.mark.parametrize("remove", also_in_integration([delete, replace_by_copy, delete_log], 1))
 @pytest.mark.parametrize("incident", CASES, ids=str)
 def test_the_advice_saves_what_only_the_process_has(
     incident: Incident, remove: Callable[[Host], None], tmp_path: Path
@@ -60,18 +64,19 @@ def test_the_advice_saves_what_only_the_process_has(
 
         site.run("snapshot", "save", file)
         source = ("--join", site.others[0].plane.endpoint) if site.others else ("--from", file)
-        site.run("recover", *source, *(() if site.others else ("--cluster-name", host.name)), "--yes")
+        site.run("recover", *source, "--cluster-name", host.name, "--yes")
         assert (host.served(30), doctor(host)["cause"]) == (site.acknowledged, "none")
 
 
+@pytest.mark.parametrize(("part", "file"), [("member", "snap/db"), ("member/wal", "*.wal")])
 @pytest.mark.parametrize("setup", ["unit", "pod", "container"])
-def test_a_directory_that_is_moved_back_needs_nothing_else(setup: str, tmp_path: Path) -> None:
+def test_a_directory_that_is_moved_back_needs_nothing_else(setup: str, part: str, file: str, tmp_path: Path) -> None:
     with staged(Incident(setup, 1, RELEASES[0], "defragment"), tmp_path) as site:
         host = site.subject
         assert not evidence(host)
-        move(host)
+        move(host, part)
         (found,) = evidence(host)
         (link,) = re.findall(r"/proc/\d+/fd/\d+", found)
-        assert Path(link).samefile(host.root / "moved/snap/db")
-        (host.root / "moved").rename(host.data / "member")
+        assert Path(link).samefile(max((host.root / "moved").glob(file)))
+        (host.root / "moved").rename(host.data / part)
         assert not evidence(host)

@@ -31,6 +31,7 @@ from backstay.host.discovery.identity import is_from_other_etcd
 from backstay.host.images import ImageState
 from backstay.host.logs import Log
 from backstay.host.member.kubelet import ClientCertificate
+from backstay.host.member.processes import RemovedFile
 from backstay.host.service_commands import ServiceManager
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import NO_LOG, LogEnd, Survivor
@@ -326,8 +327,7 @@ class Facts:
     unreadable: tuple[Path, ...] = ()
     """Manifests and data that doctor's own user may not read."""
     lock: LockHolder | None = None
-    removed_database: Path | None = None
-    """A link to the database that etcd has open, if that file is no longer in its data directory."""
+    removed_file: RemovedFile | None = None
 
     # The data
     stored: Maybe[StoredFacts] | None = None

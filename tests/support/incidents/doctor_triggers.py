@@ -39,6 +39,7 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.host import ClockState, Connection, Listener, LockHolder, Process
 from backstay.host.discovery import Discovery, Installation, InstallationKind, KubernetesServer, StaticPod
 from backstay.host.discovery.search import INSTALLATION_UNREADABLE
+from backstay.host.member.processes import RemovedFile
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import LogEnd
 from backstay.repository.retention.break_holds import HISTORY_BREAK
@@ -160,7 +161,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "manifest-missing": lambda: down(kind=InstallationKind.KUBEADM_FILES),
     "recovery-open": lambda: facts(open_recovery="--resume"),
     "data-elsewhere": lambda: facts(other_stores=(OtherStore(Path("/var/lib/etcd-real"), 900_000),)),
-    "data-removed": lambda: facts(removed_database=Path("/proc/7/fd/10")),
+    "data-removed": lambda: facts(removed_file=RemovedFile("database", Path("/proc/7/fd/10"))),
     "data-unmounted": lambda: facts(
         installation=replace(INSTALLATION, unmounted=("data-dir",), flags={"data-dir": "/var/lib/elsewhere"})
     ),

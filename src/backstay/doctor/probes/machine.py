@@ -32,7 +32,7 @@ from backstay.host.discovery.pod_manifest import mapping_of, read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
 from backstay.host.member.find import Members
 from backstay.host.member.kubelet import expired_certificate
-from backstay.host.member.processes import removed_database, runs_program
+from backstay.host.member.processes import removed_file, runs_program
 from backstay.host.service_commands import manager_of
 from backstay.host.silent_mounts import is_below
 from backstay.recover import journal
@@ -99,7 +99,7 @@ def with_processes(facts: Facts, host: Host) -> Facts:
         etcds = (process for process in processes if runs_program(process, "etcd") and process.pid != etcd.process)
         strangers = {process.pid for process in etcds if member.owns(process) is False}
         own = (process for process in processes if not facts.is_data_unmounted and member.owns(process) is True)
-        removed = next(filter(None, (removed_database(host, one, member.data_directories) for one in own)), None)
+        removed = next(filter(None, (removed_file(host, one, member.data_directories) for one in own)), None)
     ports = {port_of(etcd.endpoint)} if etcd is not None else set()
     ports |= {port for _, _, port in listening(facts.flags) if not facts.serves}
     return replace(
@@ -109,7 +109,7 @@ def with_processes(facts: Facts, host: Host) -> Facts:
         connections=tuple(connection for port in sorted(ports) for connection in host.connections(port)),
         strangers=frozenset(strangers),
         lock=lock,
-        removed_database=removed,
+        removed_file=removed,
     )
 
 

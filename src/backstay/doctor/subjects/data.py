@@ -69,12 +69,12 @@ DATA_UNMOUNTED = declare(
 DATA_REMOVED = declare(
     "data-removed",
     Severity.ERROR,
-    "etcd still runs, but its database was deleted, moved or replaced. At its next start, etcd will not find the data that it "
-    "has now.",
+    "etcd still runs, but its database or its write-ahead log was deleted, moved or replaced. At its next start, etcd will not "
+    "find the data that it has now.",
     "do not stop or restart etcd yet. First run `sudo backstay snapshot save FILE`; if etcd does not answer, copy the file in "
     "/proc that the finding names. If the directory was moved, move it back. Otherwise, if the other members have a quorum, run "
-    "`sudo backstay recover --join URL` with the client URL of one of them. If this is the only member, run `sudo backstay "
-    "recover --from FILE --cluster-name MEMBER-NAME`",
+    "`sudo backstay recover --join URL --cluster-name MEMBER-NAME` with the client URL of one of them. If this is the only "
+    "member, run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`",
 )
 LOG_ELSEWHERE = declare(
     "log-elsewhere",
@@ -144,8 +144,9 @@ def directories(facts: Facts) -> Iterator[Finding]:
             origin = f"--{name}={etcd.flags[name]}" if name in etcd.flags else f"the default of --{name}"
             evidence = f"no directory of the host is mounted at {origin}"
             yield DATA_UNMOUNTED.at(str(etcd.found_in), evidence, remedy=_advice_to_keep_container(facts))
-    if (link := facts.removed_database) is not None:
-        yield DATA_REMOVED.at(str(facts.data_dir), f"the database that etcd has open, {link}, is not in this directory")
+    if (removed := facts.removed_file) is not None:
+        evidence = f"the {removed.role} that etcd has open, {removed.link}, is no longer in its place"
+        yield DATA_REMOVED.at(str(facts.data_dir), evidence)
     if (other := _store_with_the_data(facts)) is not None:
         here = f"is at revision {facts.revision}" if facts.revision else "has no data"
         evidence = f"this directory {here}, but {other.directory} is at revision {other.revision}"
@@ -343,8 +344,8 @@ def data_unmounted(facts: Facts, proof: Finding) -> Advice:
 @rule("wrong-directory", DATA_REMOVED, explains=(*DAMAGE, DATA_ELSEWHERE, DIRECTORY_NO_MEMBER))
 def data_removed(facts: Facts, proof: Finding) -> Advice:
     """The process may have the only copy, so nothing may restart it before a person has saved that."""
-    assert facts.removed_database is not None
-    return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", facts.removed_database))
+    assert facts.removed_file is not None
+    return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", facts.removed_file.link))
 
 
 def rescue(facts: Facts) -> Repair | None:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Sequence
-from pathlib import Path
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
 
 from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.errors.unknown import Maybe, Unknown
@@ -12,6 +13,14 @@ from backstay.host import Host, Process
 from backstay.host.discovery import HostFiles, etcd_flags
 
 _DELETED = " (deleted)"
+
+
+@dataclass(frozen=True, slots=True)
+class RemovedFile:
+    """A file that somebody has deleted, moved or replaced while etcd has it open. `link` still leads to it."""
+
+    role: str
+    link: Path
 
 
 def runs_program(process: Process, program: str) -> bool:
@@ -28,18 +37,28 @@ def unknown_owner(process: Process, why: str) -> Unknown:
     )
 
 
-def data_directory_of(process: Process) -> Maybe[str]:
-    """The data directory as `process` names it: in its file of settings, its flags or its variables, or by etcd's default."""
+def _working_directory_of(process: Process) -> str:
+    return process.working_directory or process.variables.get("PWD", "")
+
+
+def _settings_of(process: Process) -> Maybe[Mapping[str, str]]:
     settings = etcd_flags.of_variables(process.variables) | etcd_flags.of_words(process.arguments[1:])
-    working_directory = process.working_directory or process.variables.get("PWD", "")
     if file := settings.get("config-file"):
         files = HostFiles(process.container_root or Path("/"))
         try:
-            settings = etcd_flags.of_yaml(files.read(posixpath.join(working_directory, file)))
+            return etcd_flags.of_yaml(files.read(posixpath.join(_working_directory_of(process), file)))
         except (OSError, ValueError):
             return unknown_owner(process, f"its settings in {file} cannot be read")
+    return settings
+
+
+def data_directory_of(process: Process) -> Maybe[str]:
+    """The data directory as `process` names it: in its file of settings, its flags or its variables, or by etcd's default."""
+    settings = _settings_of(process)
+    if isinstance(settings, Unknown):
+        return settings
     default = f"{settings.get('name', etcd_flags.DEFAULT_NAME)}.etcd"
-    directory = posixpath.join(working_directory, settings.get("data-dir") or default)
+    directory = posixpath.join(_working_directory_of(process), settings.get("data-dir") or default)
     if not posixpath.isabs(directory):
         return unknown_owner(process, "its variables and its working directory cannot be read")
     return posixpath.normpath(directory)
@@ -70,23 +89,49 @@ def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Ma
         return unknown_owner(process, f"its data directory cannot be compared with {ours}: {problem.strerror}")
 
 
-def removed_database(host: Host, process: Process, names: Sequence[str]) -> Path | None:
-    """A link to the database that `process` has open, if that file was deleted, or is no longer in the directory with `names`.
+def removed_file(host: Host, process: Process, names: Sequence[str]) -> RemovedFile | None:
+    """The database or the newest segment of the log, if `process` has it open but will not find it at its next start.
 
-    None without proof: a start script may have given the process another directory than the one that we know. After a snapshot
-    from the leader, etcd has the old and the new database open for a while.
+    None without proof: a start script may have given the process another directory than the one with `names`.
     """
+    if not names:
+        return None
     files = host.open_files(process.pid)
-    links = [link for link, name in files.items() if name.removesuffix(_DELETED).endswith("/snap/db")]
-    if not links or not names:
-        return None
-    if all(files[link].endswith(_DELETED) for link in links):
-        return links[0]
-    named = data_directory_of(process)
-    if isinstance(named, Unknown) or named not in map(posixpath.normpath, names):
-        return None
-    database = Path(names[-1], "member", "snap", "db")
+    paths = {link: PurePosixPath(name.removesuffix(_DELETED)) for link, name in files.items()}
+    # After a snapshot from the leader, etcd has the old and the new database open for a while.
+    databases = [link for link, path in paths.items() if path.name == "db"]
+    # etcd deletes old segments itself, and writes its very first one in a temporary directory.
+    segments = [link for link, path in paths.items() if path.suffix == ".wal" and path.parent.suffix != ".tmp"]
+    newest = max(segments, key=lambda link: paths[link].name, default=None)
+    database_directory, log_directory = _directories_of_files(process, names)
+    for role, links, directory in (
+        ("database", databases, database_directory),
+        ("write-ahead log", [newest] if newest else [], log_directory),
+    ):
+        if links and all(
+            files[link].endswith(_DELETED)
+            or (directory is not None and _is_elsewhere(link, directory / paths[link].name))
+            for link in links
+        ):
+            return RemovedFile(role, links[0])
+    return None
+
+
+def _directories_of_files(process: Process, names: Sequence[str]) -> tuple[Path | None, Path | None]:
+    """Where `process` will look for its database and for its log; None if that is not known."""
+    settings, named = _settings_of(process), data_directory_of(process)
+    if isinstance(settings, Unknown) or isinstance(named, Unknown) or named not in map(posixpath.normpath, names):
+        return None, None
+    member = Path(names[-1], "member")
+    if not settings.get("wal-dir") and process.container_root is None:
+        return member / "snap", member / "wal"
+    # In a container, the log may be on a volume of its own, which the host's data directory does not show.
+    log = posixpath.join(_working_directory_of(process), settings.get("wal-dir") or f"{named}/member/wal")
+    return member / "snap", (process.container_root or Path("/")) / log.lstrip("/") if posixpath.isabs(log) else None
+
+
+def _is_elsewhere(link: Path, expected: Path) -> bool:
     try:
-        return None if database.exists() and any(map(database.samefile, links)) else links[0]
+        return not (expected.exists() and expected.samefile(link))
     except OSError:
-        return None
+        return False  # the descriptor was closed in the meantime, or this user may not look
