@@ -26,7 +26,7 @@ living=$(etcdctl get "" --prefix --keys-only --rev=$(field revision) | grep -c .
 """
 FULL = f"""\
 sed 's#^\\( *\\)- --name#\\1- --quota-backend-bytes=16777216\\n&#' $M/etcd.yaml > etcd.new && mv etcd.new $M/etcd.yaml; sleep 3
-for n in $(seq 20); do {OF_X.format(1_400_000)} > put.log 2>&1 || break; done
+for n in $(seq 100); do {OF_X.format(1_400_000)} > put.log 2>&1; etcdctl alarm list 2>&1 | grep -q NOSPACE && break; done
 etcdctl del /quiz/big; etcdctl lease grant 60
 """
 
