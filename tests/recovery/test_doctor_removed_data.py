@@ -16,21 +16,29 @@ from tests.support.hosts.supervised_hosts import Host
 from tests.support.incidents.generated_incidents import RELEASES, Incident, staged
 
 
-def delete(host: Host) -> None:
-    shutil.rmtree(host.data / "member")
+def keep_directories(host: Host) -> None:
+    """etcd lists these two every 30 seconds, and ends if one is missing. A test must not race against that."""
+    for name in ("snap", "wal"):
+        (host.data / "member" / name).mkdir(parents=True, exist_ok=True)
+
+
+def delete(host: Host, part: str = "member") -> None:
+    move(host, part)
+    shutil.rmtree(host.root / "moved")
 
 
 def delete_log(host: Host) -> None:
-    shutil.rmtree(host.data / "member/wal")
+    delete(host, "member/wal")
 
 
 def move(host: Host, part: str = "member") -> None:
     (host.data / part).rename(host.root / "moved")
+    keep_directories(host)
 
 
 def replace_by_copy(host: Host) -> None:
     move(host)
-    shutil.copytree(host.root / "moved/snap", host.data / "member/snap")
+    shutil.copytree(host.root / "moved/snap", host.data / "member/snap", dirs_exist_ok=True)
 
 
 def doctor(host: Host) -> dict[str, Any]:
@@ -78,5 +86,6 @@ def test_a_directory_that_is_moved_back_needs_nothing_else(setup: str, part: str
         (found,) = evidence(host)
         (link,) = re.findall(r"/proc/\d+/fd/\d+", found)
         assert Path(link).samefile(max((host.root / "moved").glob(file)))
+        shutil.rmtree(host.data / part)
         (host.root / "moved").rename(host.data / part)
         assert not evidence(host)
