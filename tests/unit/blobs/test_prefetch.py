@@ -50,8 +50,27 @@ def test_stopping_early_bounds_the_prefetch_and_leaves_no_thread() -> None:
     reading = ahead((partial(counting.call, n) for n in range(1000)), 4)
     assert next(iter(reading))() == 0
     reading.close()  # type: ignore[attr-defined]
+    threads = [each for each in threading.enumerate() if each.name.startswith("reading-ahead")]
+    for thread in threads:
+        thread.join(10)
     assert counting.begun <= 9
-    assert not [each for each in threading.enumerate() if each.name.startswith("reading-ahead")]
+    assert not any(thread.is_alive() for thread in threads)
+
+
+def test_an_abandoned_reading_does_not_wait_for_its_threads() -> None:
+    begun, released, ended = threading.Event(), threading.Event(), threading.Event()
+
+    def slow() -> None:
+        begun.set()
+        released.wait(10)
+        ended.set()
+
+    reading = ahead([slow], 2)
+    next(reading)
+    assert begun.wait(10)
+    del reading
+    assert not ended.is_set()
+    released.set()
 
 
 def test_with_one_at_once_nothing_is_read_before_its_turn() -> None:

@@ -22,20 +22,22 @@ T = TypeVar("T")
 def ahead(calls: Iterable[Callable[[], T]], at_once: int) -> Iterator[Callable[[], T]]:
     """For each of `calls`, in their order, a function that returns the result of the call.
 
-    If the caller stops early, the remaining calls are cancelled.
+    If the caller stops early, the remaining calls are cancelled; those that have begun end in the background.
     """
     if at_once <= 1:
         yield from calls
         return
     waiting: deque[Future[T]] = deque()
-    with ThreadPoolExecutor(at_once, thread_name_prefix="reading-ahead") as pool:
-        try:
-            for call in calls:
-                waiting.append(pool.submit(with_known_values(call)))
-                if len(waiting) == 2 * at_once:
-                    yield waiting.popleft().result
-            while waiting:
+    pool = ThreadPoolExecutor(at_once, thread_name_prefix="reading-ahead")
+    try:
+        for call in calls:
+            waiting.append(pool.submit(with_known_values(call)))
+            if len(waiting) == 2 * at_once:
                 yield waiting.popleft().result
-        finally:
-            for future in waiting:
-                future.cancel()
+        while waiting:
+            yield waiting.popleft().result
+    finally:
+        for future in waiting:
+            future.cancel()
+        # The garbage collector may run this in any thread, even in one that holds a lock that `Thread.join` needs.
+        pool.shutdown(wait=False)
