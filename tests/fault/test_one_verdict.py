@@ -56,8 +56,8 @@ def console_page(host: Host) -> str:
 
 
 def _letters(text: str) -> str:
-    """Without the numbers, which change with the second."""
-    return re.sub(r"[^a-z]", "", text)
+    """Without numbers and durations, which change with the second: `22 min` becomes `22 min 1 s`."""
+    return re.sub(r"\d (?:days|h|min|s)\b|[^a-z]", "", text)
 
 
 def assert_rules_fire(host: Host, codes: set[str]) -> None:
