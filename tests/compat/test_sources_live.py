@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from backstay import errors
 from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
-from backstay.sources import Selection, open_direct
+from backstay.sources import Selection, live_history, open_direct
 from backstay.text.values import NO_COMPACTION, Revision
 from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
 from tests.support.harness.peers import Peer
@@ -46,6 +47,21 @@ def test_more_keys_than_fit_a_page_are_of_one_revision(etcd: EtcdProcess) -> Non
             with pytest.raises(errors.BackstayError) as caught:
                 list(source.keys(Selection.parse(""), Revision(last.header.revision - 1)))
             assert caught.value.kind is errors.REVISION_COMPACTED
+
+
+def test_a_reading_of_the_history_has_no_thread_that_its_end_must_wait_for(etcd: EtcdProcess) -> None:
+    """The garbage collector may end an abandoned reading while it holds a lock that `Thread.join` needs."""
+    with Client(options(etcd)) as client:
+        last = client.kv.put(b"/a", b"1").header.revision
+        with client.watch(b"/a", start_revision=last) as watcher:
+            next(watcher)
+        threads = set(threading.enumerate())
+        stored = live_history.records(client, b"/a", b"", last, NO_COMPACTION)
+        new = live_history.follow(client, b"/a", b"", Revision(last - 1), seconds=60)
+        assert [next(reading).item.value for reading in (stored, new)] == [b"1", b"1"]
+        assert set(threading.enumerate()) <= threads
+        assert list(stored) == []
+        assert list(live_history.follow(client, b"/a", b"", last, seconds=0.1)) == []
 
 
 def test_the_commands_read_the_etcd_that_a_unit_of_this_host_describes(

@@ -10,13 +10,13 @@ a row without an event between them.
 
 from __future__ import annotations
 
-import threading
+import math
+import time
 from collections.abc import Iterator
-from contextlib import contextmanager
 
 from backstay.etcd.client import Client
 from backstay.etcd.messages import results
-from backstay.etcd.messages.watch import Event, EventType
+from backstay.etcd.messages.watch import Event, EventType, WatchBatch
 from backstay.etcd.services.watch import Watcher
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.sources.source import FIRST
@@ -49,11 +49,8 @@ def records(
         return
     answers = 0
     sub, last = 0, 0
-    with (
-        client.watch(key, range_end=range_end, start_revision=first, fragment=True) as watcher,
-        _asking_how_far(watcher),
-    ):
-        for batch in watcher:
+    with client.watch(key, range_end=range_end, start_revision=first, fragment=True) as watcher:
+        for batch in _asking_for_progress(watcher):
             if batch.is_progress:
                 answers += batch.header.revision >= revision
                 if answers == _ANSWERS:
@@ -77,20 +74,11 @@ def follow(
     """
     sub, last = 0, 0
     with client.watch(key, range_end=range_end, start_revision=Revision(after + 1), fragment=True) as watcher:
-        ending = threading.Timer(seconds, watcher.cancel) if seconds is not None else None
-        if ending is not None:
-            ending.daemon = True
-            ending.start()
-        try:
-            for batch in watcher:
-                for event in batch.events:
-                    main = int(event.item.mod_revision)
-                    sub, last = (sub + 1, main) if main == last else (0, main)
-                    yield _record(event, sub)
-        finally:
-            if ending is not None:
-                ending.cancel()
-                ending.join()
+        for batch in _batches(watcher, math.inf if seconds is None else seconds):
+            for event in batch.events:
+                main = int(event.item.mod_revision)
+                sub, last = (sub + 1, main) if main == last else (0, main)
+                yield _record(event, sub)
 
 
 def _state(client: Client, key: bytes, range_end: bytes, at: Revision) -> Iterator[Record]:
@@ -114,19 +102,19 @@ def as_stored(item: results.KeyValue) -> KeyValue:
     return KeyValue(item.key, item.create_revision, item.mod_revision, item.version, item.value, item.lease)
 
 
-@contextmanager
-def _asking_how_far(watcher: Watcher) -> Iterator[None]:
-    """Ask etcd repeatedly for the progress of `watcher`, until the end of the block."""
-    is_over = threading.Event()
+def _asking_for_progress(watcher: Watcher) -> Iterator[WatchBatch]:
+    """The batches of `watcher`, among them the answers to repeated requests for its progress."""
+    while True:
+        yield from _batches(watcher, _ASK_SECONDS)
+        watcher.request_progress()
 
-    def ask() -> None:
-        while not is_over.wait(_ASK_SECONDS):
-            watcher.request_progress()
 
-    asking = threading.Thread(target=ask, name="backstay-history", daemon=True)
-    asking.start()
-    try:
-        yield
-    finally:
-        is_over.set()
-        asking.join()
+def _batches(watcher: Watcher, seconds: float) -> Iterator[WatchBatch]:
+    """The batches of the next `seconds`.
+
+    No thread keeps the time: the garbage collector may close a generator while it holds a lock that `Thread.join` needs.
+    """
+    ends = time.monotonic() + seconds
+    while (left := ends - time.monotonic()) > 0:
+        if (batch := watcher.poll(left)) is not None:
+            yield batch
