@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 from collections.abc import Callable
@@ -13,7 +14,7 @@ import pytest
 
 from tests.support.harness.sampling import also_in_integration
 from tests.support.hosts.supervised_hosts import Host
-from tests.support.incidents.generated_incidents import RELEASES, Incident, staged
+from tests.support.incidents.generated_incidents import RELEASES, Incident, Site, staged
 
 
 def keep_directories(host: Host) -> None:
@@ -49,6 +50,36 @@ def evidence(host: Host) -> list[str]:
     return [found["evidence"] for found in doctor(host)["findings"] if found["code"] == "data-removed"]
 
 
+def segments(host: Host) -> list[Path]:
+    return list(host.data.glob("member/wal/*.wal"))
+
+
+def fill_a_segment(host: Host) -> None:
+    with host.client() as client:
+        while len(segments(host)) == 1:
+            client.kv.put(b"/filler", os.urandom(1_000_000))
+            client.kv.compact(client.kv.delete_range(b"/filler").header.revision)
+
+
+def restart(host: Host) -> None:
+    host.stop()
+    host.start()
+    host.wait_serving()
+
+
+def assert_that_the_advice_saves_all(site: Site) -> None:
+    host, file = site.subject, site.subject.root / "saved.db"
+    site.write()
+    said = doctor(host)
+    assert (said["cause"], said["repair"]) == ("wrong-directory", None)
+    assert said["decision"].startswith("do not stop or restart etcd")
+
+    site.run("snapshot", "save", file)
+    source = ("--join", site.others[0].plane.endpoint) if site.others else ("--from", file)
+    site.run("recover", *source, "--cluster-name", host.name, "--yes")
+    assert (host.served(30), doctor(host)["cause"]) == (site.acknowledged, "none")
+
+
 CASES = [
     Incident("unit", 1, RELEASES[0]),
     Incident("unit", 3, RELEASES[1]),
@@ -63,17 +94,41 @@ def test_the_advice_saves_what_only_the_process_has(
     incident: Incident, remove: Callable[[Host], None], tmp_path: Path
 ) -> None:
     with staged(incident, tmp_path) as site:
-        host, file = site.subject, tmp_path / "saved.db"
-        remove(host)
-        site.write()
-        said = doctor(host)
-        assert (said["cause"], said["repair"]) == ("wrong-directory", None)
-        assert said["decision"].startswith("do not stop or restart etcd")
+        remove(site.subject)
+        assert_that_the_advice_saves_all(site)
 
-        site.run("snapshot", "save", file)
-        source = ("--join", site.others[0].plane.endpoint) if site.others else ("--from", file)
-        site.run("recover", *source, "--cluster-name", host.name, "--yes")
-        assert (host.served(30), doctor(host)["cause"]) == (site.acknowledged, "none")
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_an_older_segment_that_a_start_needs_is_missed(release: str, tmp_path: Path) -> None:
+    with staged(Incident("unit", 1, release), tmp_path) as site:
+        fill_a_segment(site.subject)
+        assert not evidence(site.subject)
+        min(segments(site.subject)).unlink()
+        assert_that_the_advice_saves_all(site)
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_raft_snapshots_are_missed_if_a_start_needs_them(release: str, tmp_path: Path) -> None:
+    with staged(Incident("unit", 1, release), tmp_path) as site:
+        host = site.subject
+        host.set("snapshot-count", "20")
+        host.set("max-wals", "1")
+        restart(host)
+        fill_a_segment(host)
+        site.write(45)
+        host.set("snapshot-count", None)
+        restart(host)
+        host.plane.wait_for(lambda: len(segments(host)) == 1, "etcd does not delete its first segment")
+        assert not evidence(host)
+
+        for file in host.data.glob("member/snap/*.snap"):
+            file.unlink()
+        if release.startswith("3.7"):
+            assert not evidence(host)
+            restart(host)
+            assert host.served(30) == site.acknowledged
+        else:
+            assert_that_the_advice_saves_all(site)
 
 
 @pytest.mark.parametrize(("part", "file"), [("member", "snap/db"), ("member/wal", "*.wal")])

@@ -328,6 +328,8 @@ class Facts:
     """Manifests and data that doctor's own user may not read."""
     lock: LockHolder | None = None
     removed_file: RemovedFile | None = None
+    uncovered_entries: Maybe[range] = range(0)
+    """The raft entries between the newest raft snapshot and the beginning of the log, while etcd serves."""
 
     # The data
     stored: Maybe[StoredFacts] | None = None

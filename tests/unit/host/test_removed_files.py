@@ -40,11 +40,11 @@ def etcd(tmp_path: Path) -> Iterator[Etcd]:
         yield Etcd(tmp_path / "data", files)
 
 
-def test_only_the_newest_segment_counts(etcd: Etcd) -> None:
-    old, new = (etcd.opens(etcd.data / "member/wal" / name) for name in (FIRST, SECOND))
-    old.unlink()
+@pytest.mark.parametrize("deleted", [FIRST, SECOND])
+def test_every_open_segment_counts(etcd: Etcd, deleted: str) -> None:
+    segments = {name: etcd.opens(etcd.data / "member/wal" / name) for name in (FIRST, SECOND)}
     assert etcd.removed() is None
-    new.unlink()
+    segments[deleted].unlink()
     assert etcd.removed() == "write-ahead log"
 
 

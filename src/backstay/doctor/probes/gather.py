@@ -215,7 +215,7 @@ def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
 
 
 def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, progress: Progress) -> _Running:
-    """While etcd serves, its data and its logs are traces that can prove nothing, so they are not read."""
+    """While etcd serves, its data and its logs are traces that can prove nothing, so only the names of its files are read."""
     etcd, data_dir, is_down = facts.installation, facts.data_dir, not facts.serves
     if etcd is None or etcd.data_dir is None or data_dir is None or facts.unreadable:
         return {}
@@ -225,6 +225,9 @@ def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, pro
         alone = suggest(OWN, "sudo backstay doctor --data-dir {}", data_dir)
         stored = partial(store.of_member, data_dir, etcd.wal_dir, progress, facts.silent_mounts)
         running["stored"] = probes.start("the state of the data", stored, alone)
+    elif facts.lock is not None:
+        uncovered = partial(store.uncovered_entries, data_dir, etcd.wal_dir)
+        running["uncovered_entries"] = probes.start("the files of the log", uncovered)
     if is_down or facts.has_other_cgroup_driver or (facts.live is not None and facts.live.cut_off):
         running["log"] = probes.start("etcd's log", lambda: read_log(host, etcd), calls_program=True)
     if is_down and etcd.manifest is not None:

@@ -1,4 +1,4 @@
-"""Reads a snapshot, the files of a member that does not serve, and the other data directories of this host.
+"""Reads a snapshot, the files of a member, and the other data directories of this host.
 
 Database, log and raft snapshots are read separately, so that damage in one does not hide problems of the others. Then they are
 compared, as etcd does at its start.
@@ -105,6 +105,20 @@ def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
         f"etcd is running and writes to `{data_dir}`, so doctor cannot check the files", where=str(database)
     )
     return StoredFacts(database, None, problem=in_use)
+
+
+def uncovered_entries(data_dir: Path, log_dir: Path | None) -> range:
+    """The raft entries that are neither in the newest raft snapshot nor in the log, as far as the names of the files show.
+
+    The log is listed first, because a running etcd writes a raft snapshot before it deletes the segments that this replaces.
+    """
+    log = _names(log_dir or data_dir / "member" / "wal")
+    snap = _names(data_dir / "member" / "snap")
+    contents = check_directory(Listings((), (), snap, log))
+    if snap is None or not contents.segments:
+        return range(0)
+    taken = max((name.index for name, _ in contents.raft_snapshots), default=0)
+    return range(taken + 1, min(name.first_index for name, _ in contents.segments))
 
 
 def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:

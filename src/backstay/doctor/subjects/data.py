@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.cluster.flag_table import minor_of
 from backstay.doctor import recovery, service
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts, OtherStore, StoredFacts
@@ -69,10 +70,10 @@ DATA_UNMOUNTED = declare(
 DATA_REMOVED = declare(
     "data-removed",
     Severity.ERROR,
-    "etcd still runs, but its database or its write-ahead log was deleted, moved or replaced. At its next start, etcd will not "
-    "find the data that it has now.",
-    "do not stop or restart etcd yet. First run `sudo backstay snapshot save FILE`; if etcd does not answer, copy the file in "
-    "/proc that the finding names. If the directory was moved, move it back. Otherwise, if the other members have a quorum, run "
+    "etcd still runs, but a file that it needs was deleted, moved or replaced. At its next start, etcd will not find the data "
+    "that it has now. If the directory `member/snap` or `member/wal` is gone too, etcd ends by itself within 30 seconds.",
+    "do not stop or restart etcd yet. At once, run `sudo backstay snapshot save FILE`; if etcd does not answer, copy the file in "
+    "/proc that the finding names. If the files were moved, move them back. Otherwise, if the other members have a quorum, run "
     "`sudo backstay recover --join URL --cluster-name MEMBER-NAME` with the client URL of one of them. If this is the only "
     "member, run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`",
 )
@@ -147,6 +148,11 @@ def directories(facts: Facts) -> Iterator[Finding]:
     if (removed := facts.removed_file) is not None:
         evidence = f"the {removed.role} that etcd has open, {removed.link}, is no longer in its place"
         yield DATA_REMOVED.at(str(facts.data_dir), evidence)
+    elif isinstance(entries := facts.uncovered_entries, range) and entries and _needs_raft_snapshot(facts):
+        evidence = (
+            f"the write-ahead log begins with entry {entries.stop}, but no .snap file covers the entries before it"
+        )
+        yield DATA_REMOVED.at(str(facts.data_dir), evidence)
     if (other := _store_with_the_data(facts)) is not None:
         here = f"is at revision {facts.revision}" if facts.revision else "has no data"
         evidence = f"this directory {here}, but {other.directory} is at revision {other.revision}"
@@ -158,6 +164,13 @@ def directories(facts: Facts) -> Iterator[Finding]:
         yield LOG_ELSEWHERE.at(
             str(facts.stored.other_log), "this write-ahead log has newer entries than the log that etcd uses"
         )
+
+
+def _needs_raft_snapshot(facts: Facts) -> bool:
+    """Whether this etcd reads a .snap file at its start. etcd 3.7 does not."""
+    running = (status.version for _, status in facts.live.statuses) if facts.live is not None else ()
+    minor = minor_of(facts.release) or max(filter(None, map(minor_of, running)), default=None)
+    return minor is not None and minor < (3, 7)
 
 
 def _advice_to_keep_container(facts: Facts) -> str:
@@ -344,8 +357,9 @@ def data_unmounted(facts: Facts, proof: Finding) -> Advice:
 @rule("wrong-directory", DATA_REMOVED, explains=(*DAMAGE, DATA_ELSEWHERE, DIRECTORY_NO_MEMBER))
 def data_removed(facts: Facts, proof: Finding) -> Advice:
     """The process may have the only copy, so nothing may restart it before a person has saved that."""
-    assert facts.removed_file is not None
-    return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", facts.removed_file.link))
+    assert facts.data_dir is not None
+    path = facts.removed_file.link if facts.removed_file is not None else facts.data_dir / "member" / "snap"
+    return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", path))
 
 
 def rescue(facts: Facts) -> Repair | None:

@@ -90,7 +90,7 @@ def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Ma
 
 
 def removed_file(host: Host, process: Process, names: Sequence[str]) -> RemovedFile | None:
-    """The database or the newest segment of the log, if `process` has it open but will not find it at its next start.
+    """The database or a segment of the log, if `process` has it open but will not find it at its next start.
 
     None without proof: a start script may have given the process another directory than the one with `names`.
     """
@@ -100,13 +100,12 @@ def removed_file(host: Host, process: Process, names: Sequence[str]) -> RemovedF
     paths = {link: PurePosixPath(name.removesuffix(_DELETED)) for link, name in files.items()}
     # After a snapshot from the leader, etcd has the old and the new database open for a while.
     databases = [link for link, path in paths.items() if path.name == "db"]
-    # etcd deletes old segments itself, and writes its very first one in a temporary directory.
+    # etcd keeps a segment open for as long as a start needs it. It writes its very first one in a temporary directory.
     segments = [link for link, path in paths.items() if path.suffix == ".wal" and path.parent.suffix != ".tmp"]
-    newest = max(segments, key=lambda link: paths[link].name, default=None)
     database_directory, log_directory = _directories_of_files(process, names)
     for role, links, directory in (
         ("database", databases, database_directory),
-        ("write-ahead log", [newest] if newest else [], log_directory),
+        *(("write-ahead log", [segment], log_directory) for segment in segments),
     ):
         if links and all(
             files[link].endswith(_DELETED)
