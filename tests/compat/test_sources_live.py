@@ -14,6 +14,7 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.sources import Selection, live_history, open_direct
 from backstay.text.values import NO_COMPACTION, Revision
 from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness import peers
 from tests.support.harness.peers import Peer
 
 KEYS = 2500
@@ -62,6 +63,21 @@ def test_a_reading_of_the_history_has_no_thread_that_its_end_must_wait_for(etcd:
         assert set(threading.enumerate()) <= threads
         assert list(stored) == []
         assert list(live_history.follow(client, b"/a", b"", last, seconds=0.1)) == []
+
+
+def test_the_history_is_whole_although_etcd_reports_its_progress_too_early(
+    start_etcd: StartEtcd, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """With much history, etcd needs longer for its first events than the pause between two requests."""
+    monkeypatch.setattr(live_history, "_ASK_SECONDS", 0.001)
+    with Client(options(start_etcd(peers.peer("3.5.1")))) as client:
+        compacted = client.kv.put(b"/deleted", b"0").header.revision
+        for value in (b"1", b"2", b"3"):
+            client.kv.put(b"/changed", value)
+        last = client.kv.delete_range(b"/deleted").header.revision
+        client.kv.compact(compacted)
+        for key, values in [(b"/changed", [b"1", b"2", b"3"]), (b"/deleted", [b"0", b""]), (b"/never", [])] * 3:
+            assert [each.item.value for each in live_history.records(client, key, b"", last, compacted)] == values
 
 
 def test_the_commands_read_the_etcd_that_a_unit_of_this_host_describes(

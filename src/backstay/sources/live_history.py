@@ -5,7 +5,7 @@
 
 A watch sends nothing if there were no further changes, so this module asks etcd for the progress of the watch. etcd answers only
 when the watch has sent all events, but releases before 3.4.31 and 3.5.13 answer too early. So this module waits for two answers in
-a row without an event between them.
+a row without an event between them, and checks the answers of those releases against the keys.
 """
 
 from __future__ import annotations
@@ -48,11 +48,14 @@ def records(
     if first > revision:
         return
     answers = 0
-    sub, last = 0, 0
+    sub, last = 0, max(1, first - 1)
     with client.watch(key, range_end=range_end, start_revision=first, fragment=True) as watcher:
         for batch in _asking_for_progress(watcher):
             if batch.is_progress:
                 answers += batch.header.revision >= revision
+                may_be_early = answers and not watcher.reports_in_order()
+                if may_be_early and _may_send_more(client, key, range_end, Revision(last), revision):
+                    answers = 0
                 if answers == _ANSWERS:
                     return
                 continue
@@ -100,6 +103,23 @@ def _record(event: Event, sub: int) -> Record:
 def as_stored(item: results.KeyValue) -> KeyValue:
     """Convert a `KeyValue` of the client into the `KeyValue` of a store."""
     return KeyValue(item.key, item.create_revision, item.mod_revision, item.version, item.value, item.lease)
+
+
+def _may_send_more(client: Client, key: bytes, range_end: bytes, seen: Revision, revision: Revision) -> bool:
+    """Whether the keys show a change after the revision `seen`, up to `revision`.
+
+    They show no key that was both created and deleted in that time. So this first waits for a scan of the history that etcd has
+    begun: etcd confirms no new watch during a scan.
+    """
+    with client.watch(key, range_end=range_end) as watcher:
+        watcher.poll(math.inf)
+    newer = client.kv.range(
+        key, range_end=range_end, revision=revision, min_mod_revision=seen + 1, keys_only=True, limit=1
+    )
+    return (
+        bool(newer.items)
+        or newer.count != client.kv.range(key, range_end=range_end, revision=seen, count_only=True).count
+    )
 
 
 def _asking_for_progress(watcher: Watcher) -> Iterator[WatchBatch]:

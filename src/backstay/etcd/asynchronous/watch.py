@@ -88,6 +88,11 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
         if stream is not None:
             stream.write(PROGRESS_REQUEST)
 
+    async def reports_in_order(self) -> bool:
+        """Whether the member of this watch is known to answer `request_progress` only after all earlier events."""
+        stream = self._stream
+        return stream is not None and await self._reports_in_order(stream)
+
     def cancel(self) -> None:
         """End the watch. Another task may call it, and it may be called twice."""
         self._is_cancelled.set()
