@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -59,6 +60,14 @@ def test_a_stream_that_breaks_off_is_reported_as_it_broke(tmp_path: Path) -> Non
         save(tmp_path / "saved.db", source_of(GOOD, chunks=breaking), clock=SteppingClock())
     assert caught.value.kind is errors.DEADLINE_EXCEEDED
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_snapshot_from_before_the_revision_of_its_member_is_refused(tmp_path: Path) -> None:
+    revision = save(tmp_path / "first.db", source_of(GOOD), clock=SteppingClock()).revision
+    save(tmp_path / "same.db", replace(source_of(GOOD), revision=revision), clock=SteppingClock())
+    with pytest.raises(errors.SnapshotInvalid, match="lacks its newest writes"):
+        save(tmp_path / "old.db", replace(source_of(GOOD), revision=revision + 1), clock=SteppingClock())
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["first.db", "same.db"]
 
 
 def test_an_interruption_leaves_nothing(tmp_path: Path) -> None:

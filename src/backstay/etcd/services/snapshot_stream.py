@@ -24,6 +24,7 @@ from types import TracebackType
 from typing import NamedTuple, TypeAlias
 
 from backstay import errors
+from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.grpc_errors import CallFailed, StatusCode, translate
 from backstay.etcd.messages import methods
@@ -144,6 +145,9 @@ class SnapshotStream(Iterator[SnapshotChunk]):
             else:
                 stream.link.was_connected = True
         chunk = self._chunks.popleft()
+        if chunk.remaining_bytes and not chunk.blob:
+            self.cancel()
+            raise _unreadable(self.endpoint)
         self._remaining = chunk.remaining_bytes
         return chunk
 
@@ -181,6 +185,16 @@ class SnapshotStream(Iterator[SnapshotChunk]):
         self, kind: type[BaseException] | None, problem: BaseException | None, traceback: TracebackType | None
     ) -> None:
         self.cancel()
+
+
+def _unreadable(endpoint: Endpoint | None) -> errors.BackstayError:
+    """If etcd cannot read its file, older releases send empty chunks without end."""
+    return errors.STREAM_BROKEN.error(
+        "etcd cannot read its database for the snapshot",
+        where=str(endpoint),
+        why="etcd sends no data, although bytes remain; somebody may have deleted or replaced its database",
+        next_step=advice("do not restart this etcd yet; run `sudo backstay doctor` on its host"),
+    )
 
 
 def _broken(endpoint: Endpoint, why: str) -> errors.BackstayError:

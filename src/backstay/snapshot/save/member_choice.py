@@ -79,8 +79,8 @@ def running_source(options: ConnectionOptions, *, clock: Clock, with_others: boo
         if with_others:
             others, unknown = _others(client, healths, status.header.member_id, clients)
         own = clients.hashes(choice.endpoint, status.header.member_id)
-        cluster_id = status.header.cluster_id
-        source = SnapshotSource(client.maintenance.snapshot, own, status.version, others, cluster_id)
+        cluster_id, revision = status.header.cluster_id, status.header.revision
+        source = SnapshotSource(client.maintenance.snapshot, own, status.version, others, cluster_id, revision)
         yield ChosenMember(source, choice.endpoint, choice.why, status, healths, unknown)
 
 

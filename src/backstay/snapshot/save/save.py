@@ -13,11 +13,13 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from backstay import errors
 from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, hold_file, target_error, translated
 from backstay.durable import free_bytes as free_bytes_of
 from backstay.durable.free_space import FreeBytes
 from backstay.durable.writeback import Flushing
 from backstay.errors.findings import Finding
+from backstay.errors.suggest import advice
 from backstay.formats.hashkv import HashKV
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.quick_dataclass import dataclass
@@ -47,6 +49,8 @@ class SnapshotSource:
     etcd_version: str = ""
     others: tuple[HashSource, ...] = ()
     cluster_id: ClusterId | None = None
+    revision: int = 0
+    """The revision that the member had before its stream began; 0 if it is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,10 +182,23 @@ def _fetch(
                 progress=progress,
                 classifies=beside is not None,
             )
+            _refuse_outdated(source, proof.inspection.current_revision)
         progress.finish()
     except OSError as problem:
         raise target_error(problem, target, needed_bytes=needed_bytes) from problem
     return received, proof
+
+
+def _refuse_outdated(source: SnapshotSource, revision: Revision) -> None:
+    """Older releases send whichever file has the path of their database. An old copy has the right hash for its own revision."""
+    if revision < source.revision:
+        raise errors.SNAPSHOT_INVALID.error(
+            "etcd has sent a snapshot that lacks its newest writes",
+            where=source.hashes.endpoint,
+            why=f"the snapshot has revision {revision}, but etcd had revision {source.revision} before it began to send; "
+            "somebody may have replaced its database",
+            next_step=advice("do not restart this etcd yet; run `sudo backstay doctor` on its host"),
+        )
 
 
 def _receive(

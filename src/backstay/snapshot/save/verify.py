@@ -170,5 +170,5 @@ def _refused(why: str, source: HashSource) -> errors.BackstayError:
         where=str(source),
         why=why,
         next_step="save from another member; if all are damaged, keep the newest snapshot that passes "
-        "`backstay snapshot verify BACKUP`",
+        "`backstay snapshot verify BACKUP`. Before you restart this etcd, run `sudo backstay doctor` on its host",
     )
