@@ -32,7 +32,7 @@ from backstay.host.discovery.pod_manifest import mapping_of, read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
 from backstay.host.member.find import Members
 from backstay.host.member.kubelet import expired_certificate
-from backstay.host.member.processes import removed_file, runs_program
+from backstay.host.member.processes import runs_program
 from backstay.host.service_commands import manager_of
 from backstay.host.silent_mounts import is_below
 from backstay.recover import journal
@@ -98,8 +98,7 @@ def with_processes(facts: Facts, host: Host) -> Facts:
         member = Members(host).of_installation(etcd)
         etcds = (process for process in processes if runs_program(process, "etcd") and process.pid != etcd.process)
         strangers = {process.pid for process in etcds if member.owns(process) is False}
-        own = (process for process in processes if not facts.is_data_unmounted and member.owns(process) is True)
-        removed = next(filter(None, (removed_file(host, one, member.data_directories) for one in own)), None)
+        removed = None if facts.is_data_unmounted else member.removed_file()
     ports = {port_of(etcd.endpoint)} if etcd is not None else set()
     ports |= {port for _, _, port in listening(facts.flags) if not facts.serves}
     return replace(

@@ -72,10 +72,11 @@ DATA_REMOVED = declare(
     Severity.ERROR,
     "etcd still runs, but a file that it needs was deleted, moved or replaced. At its next start, etcd will not find the data "
     "that it has now. If the directory `member/snap` or `member/wal` is gone too, etcd ends by itself within 30 seconds.",
-    "do not stop or restart etcd yet. At once, run `sudo backstay snapshot save FILE`; if etcd does not answer, copy the file in "
-    "/proc that the finding names. If the files were moved, move them back. Otherwise, if the other members have a quorum, run "
-    "`sudo backstay recover --join URL --cluster-name MEMBER-NAME` with the client URL of one of them. If this is the only "
-    "member, run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`",
+    "do not stop or restart etcd yet. At once, run `sudo backstay snapshot save FILE`; if that fails, copy the database from "
+    "/proc, where the finding names it. If the files were moved within their file system, move them back, and run doctor again. "
+    "Otherwise, if the other members have a quorum, run `sudo backstay recover --join URL --cluster-name MEMBER-NAME` with the "
+    "client URL of one of them. If this is the only member, stop its clients, and save or copy once more, to keep their last "
+    "writes. Then run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`; a copy needs --skip-hash-check",
 )
 LOG_ELSEWHERE = declare(
     "log-elsewhere",

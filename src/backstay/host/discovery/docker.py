@@ -44,6 +44,18 @@ def find_container(files: HostFiles, name: str) -> Installation | None:
     return None
 
 
+def first_process_of(files: HostFiles, name: str) -> int | None:
+    """The id that docker has recorded for the first process of the container with this name; None unless that runs."""
+    for path in containers_of_etcd(files):
+        with contextlib.suppress(OSError, ValueError):
+            settings = _read(files, path)
+            state = mapping_of(settings.get("State"))
+            if _container(files, settings).name.lower() == name.lower() and state.get("Running"):
+                pid = state.get("Pid")
+                return pid if isinstance(pid, int) else None
+    return None
+
+
 def read_container(files: HostFiles, host_path: str) -> Installation:
     """The etcd of a container. Raises `OSError`, and `ValueError` if its settings cannot be understood."""
     settings = _read(files, host_path)

@@ -68,6 +68,8 @@ class ContainerMember(HostMember):
     def _supervises(self, process: Process) -> Maybe[bool]:
         if process.static_pod:
             return False
+        if process.container_root and process.pid == docker.first_process_of(HostFiles(self.host.root), self.name):
+            return True
         return unknown_owner(process, f"it may run in the container {self.name}")
 
     def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:

@@ -27,7 +27,7 @@ from backstay.host import Host, Process
 from backstay.host.control_plane import ETCD, is_locked
 from backstay.host.discovery import Installation
 from backstay.host.member.data_dir_swap import DirectoryExchange, put_in_place
-from backstay.host.member.processes import has_data_directory, runs_program
+from backstay.host.member.processes import RemovedFile, has_data_directory, removed_file, runs_program
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, wait_until
 
@@ -86,6 +86,11 @@ class HostMember(ABC):
     def processes(self) -> tuple[Process, ...]:
         """The processes that are known to be this member's."""
         return tuple(process for process in self.host.processes() if self.owns(process) is True)
+
+    def removed_file(self) -> RemovedFile | None:
+        """A file that this etcd has open, but will not find at its next start."""
+        found = (removed_file(self.host, process, self.data_directories) for process in self.processes())
+        return next(filter(None, found), None)
 
     def is_running(self) -> Maybe[bool]:
         """Whether a process of this member runs."""

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 from pathlib import Path, PurePosixPath
 
 from backstay.errors.suggest import READ_ONLY, suggest
@@ -13,13 +15,24 @@ from backstay.host import Host, Process
 from backstay.host.discovery import HostFiles, etcd_flags
 
 _DELETED = " (deleted)"
+_OUTSIDE_OF_MOUNT = PurePosixPath("/")
+"""The name that Linux shows for an open file after somebody has moved it out of the volume of a container."""
+_LOCK_OF_DESCRIPTOR = -1
+"""The holder that Linux shows for the locks on etcd's log. The lock on the database has the id of the process."""
+
+
+class FileRole(StrEnum):
+    """What an open file is to etcd."""
+
+    DATABASE = "database"
+    LOG = "write-ahead log"
 
 
 @dataclass(frozen=True, slots=True)
 class RemovedFile:
     """A file that somebody has deleted, moved or replaced while etcd has it open. `link` still leads to it."""
 
-    role: str
+    role: FileRole
     link: Path
 
 
@@ -98,35 +111,60 @@ def removed_file(host: Host, process: Process, names: Sequence[str]) -> RemovedF
         return None
     files = host.open_files(process.pid)
     paths = {link: PurePosixPath(name.removesuffix(_DELETED)) for link, name in files.items()}
+    roles = {link: _role_of(host, link, path) for link, path in paths.items()}
+    directories = _directories_of_files(process, names)
+
+    def is_removed(link: Path, role: FileRole) -> bool:
+        if files[link].endswith(_DELETED) or paths[link] == _OUTSIDE_OF_MOUNT:
+            return True
+        directory = directories.get(role)
+        return directory is not None and _is_elsewhere(link, directory / paths[link].name)
+
     # After a snapshot from the leader, etcd has the old and the new database open for a while.
-    databases = [link for link, path in paths.items() if path.name == "db"]
-    # etcd keeps a segment open for as long as a start needs it. It writes its very first one in a temporary directory.
-    segments = [link for link, path in paths.items() if path.suffix == ".wal" and path.parent.suffix != ".tmp"]
-    database_directory, log_directory = _directories_of_files(process, names)
-    for role, links, directory in (
-        ("database", databases, database_directory),
-        *(("write-ahead log", [segment], log_directory) for segment in segments),
-    ):
-        if links and all(
-            files[link].endswith(_DELETED)
-            or (directory is not None and _is_elsewhere(link, directory / paths[link].name))
-            for link in links
-        ):
-            return RemovedFile(role, links[0])
-    return None
+    databases = [link for link, role in roles.items() if role is FileRole.DATABASE]
+    if databases and all(is_removed(link, FileRole.DATABASE) for link in databases):
+        return RemovedFile(FileRole.DATABASE, databases[0])
+    # etcd keeps a segment open for as long as a start needs it.
+    segments = (link for link, role in roles.items() if role is FileRole.LOG)
+    return next((RemovedFile(FileRole.LOG, link) for link in segments if is_removed(link, FileRole.LOG)), None)
 
 
-def _directories_of_files(process: Process, names: Sequence[str]) -> tuple[Path | None, Path | None]:
-    """Where `process` will look for its database and for its log; None if that is not known."""
+def _role_of(host: Host, link: Path, path: PurePosixPath) -> FileRole | None:
+    if path == _OUTSIDE_OF_MOUNT:
+        lock = host.lock_holder(link)
+        if lock is None:
+            return None
+        return FileRole.LOG if lock.pid == _LOCK_OF_DESCRIPTOR else FileRole.DATABASE
+    if path.name == "db":
+        return FileRole.DATABASE
+    # etcd writes its very first segment in a temporary directory.
+    return FileRole.LOG if path.suffix == ".wal" and path.parent.suffix != ".tmp" else None
+
+
+def _directories_of_files(process: Process, names: Sequence[str]) -> dict[FileRole, Path | None]:
+    """Where `process` will look for its database and for its log, as far as that is known."""
     settings, named = _settings_of(process), data_directory_of(process)
     if isinstance(settings, Unknown) or isinstance(named, Unknown) or named not in map(posixpath.normpath, names):
-        return None, None
-    member = Path(names[-1], "member")
-    if not settings.get("wal-dir") and process.container_root is None:
-        return member / "snap", member / "wal"
+        return {}
+    data = Path(names[-1])
+    log = Path(_working_directory_of(process), settings.get("wal-dir") or f"{named}/member/wal")
+    if process.container_root is None:
+        log = log if settings.get("wal-dir") else data / "member/wal"
+        return {FileRole.DATABASE: data / "member/snap", FileRole.LOG: log if log.is_absolute() else None}
     # In a container, the log may be on a volume of its own, which the host's data directory does not show.
-    log = posixpath.join(_working_directory_of(process), settings.get("wal-dir") or f"{named}/member/wal")
-    return member / "snap", (process.container_root or Path("/")) / log.lstrip("/") if posixpath.isabs(log) else None
+    return {
+        FileRole.DATABASE: _without_links(data, ("member", "snap")),
+        FileRole.LOG: _without_links(process.container_root, log.parts[1:]) if log.is_absolute() else None,
+    }
+
+
+def _without_links(directory: Path, parts: Sequence[str]) -> Path | None:
+    """The path below `directory`; None if it has a symbolic link, whose target means another place in a container."""
+    for part in parts:
+        directory /= part
+        if os.path.islink(directory):
+            return None
+    return directory
 
 
 def _is_elsewhere(link: Path, expected: Path) -> bool:
