@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shutil
+import subprocess
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ from typing import Any
 import pytest
 
 from tests.support.harness.sampling import also_in_integration
+from tests.support.hosts import supervised_hosts
 from tests.support.hosts.supervised_hosts import Host
 from tests.support.incidents.generated_incidents import RELEASES, Incident, Site, staged
 
@@ -65,6 +67,27 @@ def restart(host: Host) -> None:
     host.stop()
     host.start()
     host.wait_serving()
+
+
+def contain(host: Host, monkeypatch: pytest.MonkeyPatch, more_mounts: str = "") -> None:
+    """Restart etcd as docker does: in a mount namespace of its own, in which its data directory is a bind mount."""
+    apart = (shutil.which("unshare") or "false", "--mount", "--propagation", "private")
+    if subprocess.run([*apart, "true"], check=False).returncode:
+        pytest.skip("only root can give etcd a mount namespace")
+    data, via = host.data, host.root / "via"
+    via.mkdir()
+    mounts = f"mount --bind {data} {via}; mount -t tmpfs none {data.parent}; mkdir {data}; mount --bind {via} {data};"
+    script = ("sh", "-ec", f'{mounts} {more_mounts} exec "$@"', "container")
+    monkeypatch.setattr(supervised_hosts, "MORTAL", (*supervised_hosts.MORTAL, *apart, *script))
+    restart(host)
+    (file,) = host.root.glob("var/lib/docker/containers/*/config.v2.json")
+    file.write_text(json.dumps(json.loads(file.read_text()) | {"State": {"Running": True, "Pid": host.process.pid}}))
+
+
+def named_link(host: Host) -> Path:
+    (found,) = evidence(host)
+    (link,) = re.findall(r"/proc/\d+/fd/\d+", found)
+    return Path(link)
 
 
 def assert_that_the_advice_saves_all(site: Site) -> None:
@@ -138,9 +161,64 @@ def test_a_directory_that_is_moved_back_needs_nothing_else(setup: str, part: str
         host = site.subject
         assert not evidence(host)
         move(host, part)
-        (found,) = evidence(host)
-        (link,) = re.findall(r"/proc/\d+/fd/\d+", found)
-        assert Path(link).samefile(max((host.root / "moved").glob(file)))
+        assert named_link(host).samefile(max((host.root / "moved").glob(file)))
         shutil.rmtree(host.data / part)
         (host.root / "moved").rename(host.data / part)
         assert not evidence(host)
+
+
+@pytest.mark.parametrize(("part", "file"), [(".", "member/snap/db"), ("member", "snap/db"), ("member/wal", "*.wal")])
+def test_files_that_have_left_the_volume_of_a_container_are_missed(
+    part: str, file: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with staged(Incident("container", 1, RELEASES[1]), tmp_path) as site:
+        host = site.subject
+        contain(host, monkeypatch)
+        assert not evidence(host)
+        move(host, part)
+        assert named_link(host).samefile(max((host.root / "moved").glob(file)))
+        assert doctor(host)["decision"].startswith("do not stop or restart etcd")
+        shutil.rmtree(host.data / part)
+        (host.root / "moved").rename(host.data / part)
+        assert not evidence(host)
+
+
+def test_a_link_to_another_volume_of_a_container_is_no_removal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with staged(Incident("container", 1, RELEASES[1]), tmp_path) as site:
+        host = site.subject
+        host.stop()
+        fast, inside = (host.data / "member/wal").rename(host.root / "fast"), host.data.parent / "log"
+        (host.data / "member/wal").symlink_to(inside)
+        contain(host, monkeypatch, f"mkdir {inside}; mount --bind {fast} {inside};")
+        assert (host.served(30), evidence(host)) == (site.acknowledged, [])
+
+
+@pytest.mark.parametrize("remove", [delete, replace_by_copy])
+def test_an_older_etcd_cannot_send_a_removed_database_but_the_copy_has_all(
+    remove: Callable[[Host], None], tmp_path: Path
+) -> None:
+    """These releases open the database again for a snapshot, by its path."""
+    with staged(Incident("unit", 1, "3.5.1"), tmp_path) as site:
+        host, file = site.subject, tmp_path / "saved.db"
+        remove(host)
+        site.write()
+        printed = host.backstay("snapshot", "save", file)
+        assert printed.status and "`sudo backstay doctor` on its host" in printed.err and not file.exists()
+
+        shutil.copyfile(named_link(host), file)
+        site.run("recover", "--from", file, "--skip-hash-check", "--cluster-name", host.name, "--yes")
+        assert host.served(30) == site.acknowledged
+
+
+def test_the_plan_says_that_a_removed_database_cannot_be_kept(tmp_path: Path) -> None:
+    with staged(Incident("unit", 1, RELEASES[1]), tmp_path) as site:
+        host, file = site.subject, tmp_path / "saved.db"
+        site.run("snapshot", "save", file)
+
+        def plan() -> str:
+            return " ".join(host.backstay("recover", "--from", file, "--plan").out.split())
+
+        assert "a rollback will not bring it back" not in plan()
+        delete(host)
+        assert "its database is no longer in its data directory" in plan()
+        assert "a rollback will not bring it back" in plan()

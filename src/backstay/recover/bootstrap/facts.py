@@ -24,6 +24,8 @@ from backstay.formats.membership import Member
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
+from backstay.host.member.find import Members
+from backstay.host.member.processes import FileRole
 from backstay.host.silent_mounts import is_below
 from backstay.recover.bootstrap.old_cluster import OldCluster, find_old_cluster, stored, who_runs, with_remembered
 from backstay.recover.bootstrap.survivors import Survivor, agrees, look
@@ -130,6 +132,8 @@ class RecoverFacts(HostFacts):
     served_revision: int = 0
     """The highest revision of which this host knows that clients may have seen it."""
     stamp: DataStamp = DataStamp()  # noqa: RUF009 - immutable
+    is_database_removed: bool = False
+    """Whether etcd runs on a database that is no longer in its data directory."""
 
     @property
     def source(self) -> SourceFacts:
@@ -203,6 +207,7 @@ def gather_facts(
     stopping = {other.name for other in options.seen} if options.is_stopped_first else set()
     stopping |= old.names_at(options.accounted_for)
     staying = tuple(member for member in old.others if name_of(member) not in stopping)
+    removed = Members(host).of_installation(found.etcd).removed_file()
     return RecoverFacts(
         **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
         choice=choice,
@@ -215,6 +220,7 @@ def gather_facts(
         other_directories=_other_directories(found.data_directory, host),
         is_source_in_use=local.is_within(own),
         stamp=stamp_of(found.data_directory),
+        is_database_removed=removed is not None and removed.role is FileRole.DATABASE,
         voter=voter_of(host, found.cluster_name, found.data_directory),
         votes=votes_of(options.seen, stored(found.data_directory)),
         now=int(clock.now().timestamp()),

@@ -418,6 +418,8 @@ def _situation(facts: RecoverFacts, options: RecoverOptions) -> str:
     name, data = facts.cluster_name, facts.choice.own_data
     if options.new_files is not None:
         return "this host is new, and has no data"
+    if facts.is_database_removed:
+        return f"etcd on {name} runs, but its database is no longer in its data directory"
     if facts.is_healthy:
         return f"etcd on {name} runs, " + (
             "but is empty" if data is Data.NONE else "and this recovery replaces its data"
@@ -436,6 +438,14 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
         )
     if is_by_hand and (objection := objection_to(facts)) is not None:  # a name that is given in advance overrules it
         notices.append(objection.what)
+    if facts.is_database_removed:
+        notices.append(
+            advice(
+                "backstay cannot keep the database that etcd has open, so a rollback will not bring it back. To keep every "
+                "write, the source must be a snapshot that was saved after etcd's clients had stopped "
+                "(`sudo backstay snapshot save FILE`)"
+            )
+        )
     if why_offline:
         notices.append(
             Routine(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
