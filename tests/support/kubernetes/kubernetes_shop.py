@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 Json = dict[str, Any]
 
 _GROUP = "example.test"
 _POD = {"containers": [{"name": "web", "image": "example.test/web:1", "ports": [{"containerPort": 80}]}]}
+_FAR_AWAY = f"0 5 1 {(datetime.now(UTC) + timedelta(days=180)).month} *"
+"""A schedule that starts no Job during a test."""
 
 
 def definition() -> Json:
@@ -120,7 +123,7 @@ def _workloads() -> Iterator[Json]:
     job = {"template": {"spec": {**_POD, "restartPolicy": "Never"}}}
     for n in range(4):
         yield _object("batch/v1", "Job", f"job-{n}", spec=job)
-        yield _object("batch/v1", "CronJob", f"cron-{n}", spec={"schedule": "0 5 1 1 *", "jobTemplate": {"spec": job}})
+        yield _object("batch/v1", "CronJob", f"cron-{n}", spec={"schedule": _FAR_AWAY, "jobTemplate": {"spec": job}})
 
 
 def _policies() -> Iterator[Json]:
