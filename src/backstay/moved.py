@@ -1,7 +1,7 @@
 """Public names that have moved to another module. Importing them from the old module still works, with a warning.
 
 `MOVED` lists single names, and `RENAMED` whole packages. If the old package no longer exists, `_Vacated` provides it. If it still
-exists, it contains `__getattr__ = names_of(__name__)`.
+exists, it contains `__getattr__ = names_of(__name__)`. `REGROUPED` lists packages that have moved with all their submodules.
 """
 
 from __future__ import annotations
@@ -60,6 +60,20 @@ GONE = frozenset(
     {*RENAMED, "backstay.cli.learn", "backstay.jobs", "backstay.kube.printing", "backstay.sources.objects"}
 )
 """The packages in the tables that no longer exist, and their parents that no longer exist."""
+REGROUPED: Mapping[str, str] = {
+    "backstay.agent": "backstay.backups.agent",
+    "backstay.backup": "backstay.backups.create",
+    "backstay.backup.archive": "backstay.backups.archive",
+    "backstay.backup.companions": "backstay.backups.companions",
+    "backstay.backup.folder": "backstay.backups.folder",
+    "backstay.copy": "backstay.backups.copy",
+    "backstay.deploy": "backstay.backups.deploy",
+    "backstay.repair": "backstay.backups.repair",
+    "backstay.restore": "backstay.backups.restore",
+    "backstay.retention": "backstay.backups.retention",
+    "backstay.rotate": "backstay.backups.plain",
+}
+"""For each old package: the one that has its submodules now. These packages had no names of their own."""
 
 
 def names_of(package: str) -> Callable[[str], Any]:
@@ -90,13 +104,22 @@ class _Vacated:
     def find_spec(  # used by: import
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        return ModuleSpec(name, self, is_package=True) if name in GONE else None  # type: ignore[arg-type] # needs no base class
+        if name in GONE or name in REGROUPED or name.rpartition(".")[0] in REGROUPED:
+            return ModuleSpec(name, self, is_package=True)  # type: ignore[arg-type] # needs no base class
+        return None
 
     def create_module(self, spec: ModuleSpec) -> None:  # used by: import
         """Use the default module type."""
 
     def exec_module(self, module: ModuleType) -> None:  # used by: import
-        vars(module)["__getattr__"] = names_of(module.__name__)
+        name = module.__name__
+        if name in GONE:
+            vars(module)["__getattr__"] = names_of(name)
+        elif name not in REGROUPED:
+            package, _, submodule = name.rpartition(".")
+            now = f"{REGROUPED[package]}.{submodule}"
+            sys.modules[name] = importlib.import_module(now)  # Python imports whatever a loader leaves here
+            warnings.warn(f"{name} has moved: use {now}", DeprecationWarning, stacklevel=2)
 
 
 sys.meta_path.insert(0, _Vacated())

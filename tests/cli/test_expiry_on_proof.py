@@ -13,8 +13,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.backup import create
-from backstay.backup.comparison import Comparer
+from backstay.backups.create import create
+from backstay.backups.create.comparison import Comparer
+from backstay.backups.plain import breaks
+from backstay.backups.plain.destination import Destination, examine
 from backstay.blobs.local import LocalStore
 from backstay.formats.comparison import Comparison, Outcome
 from backstay.formats.recovery_record import RecoveryRecord
@@ -24,8 +26,6 @@ from backstay.history.last_backups import LastBackups
 from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.repository.archive.history import Archived
 from backstay.repository.points import new_runs
-from backstay.rotate import breaks
-from backstay.rotate.destination import Destination, examine
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support.backups.sample_repository import Cluster
@@ -441,7 +441,8 @@ def test_recoveries_end_the_hold_of_a_plain_file_unless_they_run_on_a_spare(
     digest, recoveries = breaks.digest_of(record), []
     recovery = RecoveryRecord(member="", source_revision=9, raised_to=9, files=(digest,), continued=(digest,))
     monkeypatch.setattr(
-        "backstay.rotate.run.fingerprint_of", lambda store: replace(fingerprint_of(store), recoveries=tuple(recoveries))
+        "backstay.backups.plain.run.fingerprint_of",
+        lambda store: replace(fingerprint_of(store), recoveries=tuple(recoveries)),
     )
     cli.state = cli.directory / "spare" if is_on_spare else cli.state
     for member in ("8e", "9e"):

@@ -21,7 +21,7 @@ import pytest
 from backports import zstd
 
 from backstay import errors
-from backstay.backup import importer as importing
+from backstay.backups.create import importer as importing
 from backstay.blobs.interface import BlobStore
 from backstay.cli import app
 from backstay.repository.lineage import commit

@@ -13,7 +13,7 @@ from unittest import mock
 
 import pytest
 
-from backstay.backup.host_state import WriterState
+from backstay.backups.create.host_state import WriterState
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
 from backstay.durable import LocalDisk

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from backstay.agent import repository_destination
+from backstay.backups.agent import repository_destination
 from backstay.cli.app import run
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock

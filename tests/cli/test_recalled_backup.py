@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backups.restore.temporary_snapshot import open_private
+from backstay.backups.retention.mark import commit_change
 from backstay.blobs.local import LocalStore
 from backstay.console.backup_list import read_backups
 from backstay.errors import BackstayError
@@ -15,8 +17,6 @@ from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.lineage.maintenance_changes import Recall
 from backstay.repository.points.key_history import KeyHistory
 from backstay.repository.points.reader import PointReader
-from backstay.restore.temporary_snapshot import open_private
-from backstay.retention.mark import commit_change
 from backstay.sources.repository.open import open_state
 from backstay.telemetry import SilentProgress
 from tests.support.backups.followed_cluster import state_of

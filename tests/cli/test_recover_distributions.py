@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 import yaml
 
-from backstay.backup.companions.collect import collect
+from backstay.backups.companions.collect import collect
 from backstay.cli.app import run
 from backstay.cli.commands.recover.prompts import Conversation
 from backstay.durable import LocalDisk

@@ -11,7 +11,7 @@ from unittest import mock
 
 import pytest
 
-from backstay.agent.metrics import METRICS
+from backstay.backups.agent.metrics import METRICS
 from backstay.cli.app import run
 from backstay.runtime.clock import SystemClock
 from backstay.store.encryption.key_file import new_key_file
@@ -317,7 +317,7 @@ def test_a_state_directory_that_cannot_be_written_costs_no_plain_copy(host: Host
 
 
 def test_two_runs_at_once_are_one(host: Host) -> None:
-    from backstay.agent.journal import RunJournal
+    from backstay.backups.agent.journal import RunJournal
     from backstay.durable import LocalDisk
 
     with RunJournal(host.root / "state", "eu", LocalDisk()).lock():

@@ -14,7 +14,7 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from backstay.backup.folder import survey
+from backstay.backups.folder import survey
 from tests.support.backups.sample_repository import Cluster
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.commands.terminal import on_a_terminal

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.agent.alert_delivery import send
-from backstay.agent.alert_formats import Message
-from backstay.agent.alert_receivers import read_receiver
-from backstay.agent.alerts import BACKUPS, CHECKS, REMIND_AFTER, Alarm
-from backstay.agent.problems import Problem, Trouble
+from backstay.backups.agent.alert_delivery import send
+from backstay.backups.agent.alert_formats import Message
+from backstay.backups.agent.alert_receivers import read_receiver
+from backstay.backups.agent.alerts import BACKUPS, CHECKS, REMIND_AFTER, Alarm
+from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
 from backstay.runtime.clock import SystemClock
 from tests.support.harness import peers

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.backup.archive import service
-from backstay.backup.archive.follower import FollowerStatus, State
-from backstay.backup.archive.service import ArchiveJob, keep_archive
+from backstay.backups.archive import service
+from backstay.backups.archive.follower import FollowerStatus, State
+from backstay.backups.archive.service import ArchiveJob, keep_archive
 from backstay.cli.app import run
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey

@@ -7,7 +7,7 @@ import random
 from contextlib import suppress
 from pathlib import Path
 
-from backstay.backup.archive.base_backup import make_base
+from backstay.backups.archive.base_backup import make_base
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.messages.transactions import FROM_KEY, Operation

@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.agent.destination import CopyState, Verified
-from backstay.agent.status import RPO_BREACHED, CopyStatus, judge
+from backstay.backups.agent.destination import CopyState, Verified
+from backstay.backups.agent.status import RPO_BREACHED, CopyStatus, judge
 from backstay.console import server
 from backstay.policy.three_two_one import CopyStorage
 from tests.support.backups.past_cluster import past_cluster

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backups.restore.drill import DrillOptions, DrillReport, drill
 from backstay.cluster.etcd_binary import EtcdProgram, find_etcd
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.restore.drill import DrillOptions, DrillReport, drill
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.harness.peers import Peer

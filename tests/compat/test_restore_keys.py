@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backups.restore import keys as job
 from backstay.cli.app import run
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.mvcc import KeyValue
-from backstay.restore import keys as job
 from backstay.testing import Etcd
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers

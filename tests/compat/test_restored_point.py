@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backups.restore.restore import RestoredPoint, plan_restore, restore
 from backstay.cli.app import run
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
@@ -16,7 +17,6 @@ from backstay.etcd.messages.watch import WatchCompacted
 from backstay.formats.hashkv import CURRENT_RULE, rule_of
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.selection import choose
-from backstay.restore.restore import RestoredPoint, plan_restore, restore
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.backup.create import refuse_too_large
+from backstay.backups.create.create import refuse_too_large
 from backstay.errors import FormatError
 from backstay.formats.bbolt import layout
 from backstay.formats.hashkv import CURRENT_RULE

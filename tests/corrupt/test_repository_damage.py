@@ -12,13 +12,13 @@ from typing import NamedTuple
 import pytest
 
 from backstay import errors
+from backstay.backups.restore.verify import verify
 from backstay.crypto.signatures import sign_document
 from backstay.errors.findings import Severity
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import new_epoch, open_repository
-from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.maintained_repository import MaintainedRepository

@@ -12,9 +12,9 @@ import os
 import sys
 from pathlib import Path
 
+from backstay.backups.restore.restore import plan_restore, restore
 from backstay.durable import Disk
 from backstay.repository.points.reader import PointReader
-from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import SampleRepository, small_history

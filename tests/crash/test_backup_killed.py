@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from backstay import errors
+from backstay.backups.restore.verify import verify
 from backstay.blobs.interface import BlobStore
 from backstay.blobs.local import LocalStore
 from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
@@ -19,7 +20,6 @@ from backstay.errors import BackstayError
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.writer_state import decode_memory
 from backstay.repository.repository import open_repository
-from backstay.restore.verify import verify
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress

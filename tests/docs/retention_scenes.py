@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.backup.host_state import WriterState
+from backstay.backups.create.host_state import WriterState
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk
 from backstay.repository.points.incremental import BaseRule

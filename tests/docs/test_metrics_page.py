@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 
-from backstay.agent.metrics import METRICS
+from backstay.backups.agent.metrics import METRICS
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
 PAGE = (REFERENCE / "metrics.md").read_text(encoding="utf-8")

@@ -8,11 +8,11 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+from backstay.backups.restore.verify import verify
 from backstay.blobs.local import LocalStore
 from backstay.errors import BackstayError
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
-from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import Cluster, SampleRepository

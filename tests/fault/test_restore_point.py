@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backups.restore.restore import RestoredPoint, plan_restore, restore
 from backstay.durable import Disk, LocalDisk
 from backstay.errors import BackstayError
 from backstay.repository.points import native_records
-from backstay.restore.restore import RestoredPoint, plan_restore, restore
 from backstay.runtime import native
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress

@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 
+from backstay.backups.restore.restore import plan_restore, restore
+from backstay.backups.restore.verify import verify
 from backstay.blobs.local import LocalStore
 from backstay.crypto.key_slots import read_identities
 from backstay.durable import LocalDisk
@@ -16,8 +18,6 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.writer_state import decode_memory
 from backstay.repository.repository import open_repository
-from backstay.restore.restore import plan_restore, restore
-from backstay.restore.verify import verify
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backups.restore.drill import DrillOptions, drill
 from backstay.cli.app import run
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import LocalDisk
@@ -20,7 +21,6 @@ from backstay.formats import mvcc, schema, wal
 from backstay.formats.bbolt import Meta, open_database
 from backstay.formats.bbolt.pages import decode_branch
 from backstay.formats.wal.damaged_log import LogRemains
-from backstay.restore.drill import DrillOptions, drill
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.salvage import Salvage, examine, open_damaged, write

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backups.restore.restore import plan_restore, restore
 from backstay.blobs.local import LocalStore
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import put_trust, with_maintainers
-from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backups.forged_commits import Forger

@@ -17,7 +17,12 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.copy.transfer import copy_repository
+from backstay.backups.copy.transfer import copy_repository
+from backstay.backups.restore.temporary_snapshot import open_private
+from backstay.backups.restore.verify_archive import archive_findings
+from backstay.backups.retention.mark import commit_change
+from backstay.backups.retention.merge import merge
+from backstay.backups.retention.sweep import sweep
 from backstay.crypto.object_encryption import SALT_SIZE, ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.formats import mvcc
@@ -38,11 +43,6 @@ from backstay.repository.repository import Repository, open_repository
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.revocation import archive_loss, put_revocation
 from backstay.repository.trust.update import plan_revocation
-from backstay.restore.temporary_snapshot import open_private
-from backstay.restore.verify_archive import archive_findings
-from backstay.retention.mark import commit_change
-from backstay.retention.merge import merge
-from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import Cluster, SampleRepository, SetClock
 from tests.support.services.memory_store import MemoryStore

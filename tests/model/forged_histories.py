@@ -19,6 +19,11 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backups.retention.mark import apply, recallable, undelete
+from backstay.backups.retention.merge import merge
+from backstay.backups.retention.plan import make_plan
+from backstay.backups.retention.policy_check import every_point, judge, read_marked_points, stored_runs
+from backstay.backups.retention.sweep import ClusterPolicy, sweep
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
@@ -37,11 +42,6 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import put_trust, with_maintainers
-from backstay.retention.mark import apply, recallable, undelete
-from backstay.retention.merge import merge
-from backstay.retention.plan import make_plan
-from backstay.retention.policy_check import every_point, judge, read_marked_points, stored_runs
-from backstay.retention.sweep import ClusterPolicy, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backups.forged_commits import FORGERIES, Forger
 from tests.support.backups.maintained_repository import GRACE, MaintainedRepository

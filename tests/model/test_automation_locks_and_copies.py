@@ -7,16 +7,16 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.journal import RunMemory
-from backstay.agent.maintainer import maintain
-from backstay.agent.repository_destination import RepositoryCopy
-from backstay.agent.scheduler import Agent, AgentReport
+from backstay.backups.agent.journal import RunMemory
+from backstay.backups.agent.maintainer import maintain
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.scheduler import Agent, AgentReport
+from backstay.backups.retention.object_lock import NOT_LOCKED
 from backstay.errors import ExitStatus
 from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import Tier, retention_of
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
-from backstay.retention.object_lock import NOT_LOCKED
 from tests.support.backups.days import DAY, DOWN, Outage
 from tests.support.backups.sample_repository import SampleRepository
 from tests.support.backups.simulated_deployment import SimulatedDeployment

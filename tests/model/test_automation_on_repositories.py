@@ -9,16 +9,16 @@ from __future__ import annotations
 from datetime import timedelta
 from pathlib import Path
 
-from backstay.agent.journal import RunMemory
-from backstay.agent.maintainer import maintain
-from backstay.agent.scheduler import Agent
-from backstay.agent.status import CopyStatus, judge
+from backstay.backups.agent.journal import RunMemory
+from backstay.backups.agent.maintainer import maintain
+from backstay.backups.agent.scheduler import Agent
+from backstay.backups.agent.status import CopyStatus, judge
+from backstay.backups.restore.verify import verify
 from backstay.errors import ExitStatus
 from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import Tier
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.verification_results import read_facts
-from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.days import DAY, PLACES

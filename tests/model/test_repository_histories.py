@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.agent.repository_state import read_heads
+from backstay.backups.agent.repository_state import read_heads
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.errors import BackstayError
 from backstay.repository import object_names

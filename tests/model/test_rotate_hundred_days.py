@@ -11,12 +11,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from backstay import errors
+from backstay.backups.plain.cleanup import clean
+from backstay.backups.plain.destination import Destination, deliver, examine
+from backstay.backups.plain.file_names import free_time, make_name, record_name
+from backstay.backups.plain.metadata_file import BackupRecord
 from backstay.blobs.interface import Content, pieces
 from backstay.policy.plain_retention import Retention
-from backstay.rotate.cleanup import clean
-from backstay.rotate.destination import Destination, deliver, examine
-from backstay.rotate.file_names import free_time, make_name, record_name
-from backstay.rotate.metadata_file import BackupRecord
 from tests.support.services.memory_store import MemoryStore
 
 BEGIN = datetime(2026, 7, 24, 2, 0, tzinfo=UTC)

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 import backstay
-from backstay.backup.companions.paths import LAYOUTS
+from backstay.backups.companions.paths import LAYOUTS
 from backstay.cli.app import run
 from backstay.config import sections
 from tests.support.harness import peers

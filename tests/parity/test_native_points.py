@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from backstay.backup.changed_records import compute
+from backstay.backups.create.changed_records import compute
+from backstay.backups.restore.rebuild import rebuild
 from backstay.repository.points.native_records import base_rows, proven_revisions
 from backstay.repository.records import record_of
 from backstay.repository.run.rows import decode_rows, encode_rows
-from backstay.restore.rebuild import rebuild
 from backstay.runtime import native
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.telemetry import SilentProgress

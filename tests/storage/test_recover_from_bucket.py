@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pyrage
 
+from backstay.backups.deploy.environment import environment_file
 from backstay.blobs import open_store, parse_location
-from backstay.deploy.environment import environment_file
 from tests.support.harness import peers
 from tests.support.hosts.past_host import Host, host, past, problems
 from tests.support.services.blob_servers import S3Server

@@ -11,16 +11,16 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backups.copy.transfer import copy_repository
+from backstay.backups.restore.verify import verify
+from backstay.backups.retention.object_lock import extend_locks, lock_point
 from backstay.blobs import BlobStore, object_store, open_store
 from backstay.blobs.interface import Content
 from backstay.blobs.local import LocalStore
 from backstay.blobs.wrappers.retry import RetryingStore
-from backstay.copy.transfer import copy_repository
 from backstay.errors import BackstayError
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.repository import open_repository
-from backstay.restore.verify import verify
-from backstay.retention.object_lock import extend_locks, lock_point
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress

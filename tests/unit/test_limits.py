@@ -15,7 +15,8 @@ from typing import NamedTuple
 import pytest
 
 from backstay import errors
-from backstay.backup.companions import collect
+from backstay.backups.companions import collect
+from backstay.backups.retention import reachability
 from backstay.crypto import object_encryption, signatures
 from backstay.errors import BackstayError
 from backstay.formats import cbor
@@ -24,7 +25,6 @@ from backstay.kube.decode import ObjectDecoder, text_json
 from backstay.kube.keys import Layout
 from backstay.kube.release import Release
 from backstay.repository.compression import pack, unpack
-from backstay.retention import reachability
 from backstay.snapshot.opened import compression, open_file, zip_tar
 from backstay.snapshot.opened import unpack as opened_unpack
 from tests.support.backups.maintained_repository import MaintainedRepository

@@ -9,8 +9,8 @@ from __future__ import annotations
 from datetime import timedelta
 from pathlib import PurePosixPath
 
-from backstay.deploy.deployment import Deployment
-from backstay.deploy.systemd import systemd_units
+from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.systemd import systemd_units
 
 _ANY = Deployment("cluster", "", minutes=1, longest=timedelta(hours=4), state=PurePosixPath("/var/lib/backstay"))
 _CONFIGURATION = PurePosixPath("/etc/backstay/backstay.toml")

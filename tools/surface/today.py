@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from types import ModuleType
 
 from backstay import errors
-from backstay.agent.metrics import METRICS as RUN_METRICS
+from backstay.backups.agent.metrics import METRICS as RUN_METRICS
 from backstay.cli.app import NAME, build_root
 from backstay.cli.commands.explain.command import explanations
 from backstay.cli.options import shared as options

@@ -1,5 +1,5 @@
 {{/*
-What the objects need to know of the cluster, from `configuration`: the fields of `Deployment` in src/backstay/deploy/deployment.py.
+What the objects need to know of the cluster, from `configuration`: the fields of `Deployment` in src/backstay/backups/deploy/deployment.py.
 Each definition returns JSON.
 */}}
 

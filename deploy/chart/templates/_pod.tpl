@@ -1,5 +1,5 @@
 {{/*
-The pods, as src/backstay/deploy/pod.py describes them. `backstay.pod` gets a dict:
+The pods, as src/backstay/backups/deploy/pod.py describes them. `backstay.pod` gets a dict:
 
     root          the context of the template
     description   what `backstay.description` returned

@@ -1,4 +1,4 @@
-{{/* The pods for an etcd behind a Service, as src/backstay/deploy/service_pod.py describes them; gets the dict of `backstay.pod`. */}}
+{{/* The pods for an etcd behind a Service, as src/backstay/backups/deploy/service_pod.py describes them; gets the dict of `backstay.pod`. */}}
 {{- define "backstay.servicePod" -}}
 {{- $values := .root.Values -}}
 {{- $service := $values.service | default dict -}}

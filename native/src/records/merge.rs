@@ -1,6 +1,6 @@
 //! Turns a point's runs into its records: merges the rows, applies the compaction, and computes the digest.
 //!
-//! The Python twins are in `repository/points/merge.py`, `repository/points/reader.py` and `restore/rebuild.py`, which
+//! The Python twins are in `repository/points/merge.py`, `repository/points/reader.py` and `backups/restore/rebuild.py`, which
 //! also explain the rules.
 
 use std::cmp::Reverse;

@@ -95,7 +95,7 @@ class Configuration:
     """The contents of one file. `tiers` also has the built-in tiers. Settings that the file lacks are None or empty.
 
     `state_dir` is the state directory of this host. Both limits are in KiB per second, for all storages together. `alert`
-    has one or several receivers of messages about failed backups, in the format of `agent.alert_receivers`.
+    has one or several receivers of messages about failed backups, in the format of `backups.agent.alert_receivers`.
     """
 
     clusters: Mapping[str, Cluster]

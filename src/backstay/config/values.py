@@ -13,8 +13,8 @@ from datetime import tzinfo
 from pathlib import Path
 from typing import TypeVar
 
-from backstay.agent.alert_receivers import meant_receiver, read_receiver
-from backstay.backup.companions.paths import LAYOUTS
+from backstay.backups.agent.alert_receivers import meant_receiver, read_receiver
+from backstay.backups.companions.paths import LAYOUTS
 from backstay.blobs.endpoint import is_plain_http, switch
 from backstay.blobs.location import SCHEMES, parse_location
 from backstay.config.model import Form

@@ -1,6 +1,6 @@
 """The first sentence about a cluster: whether its last backup is good, and how thoroughly this backup was verified.
 
-This module only finds the words. Whether anything is wrong is decided in `agent.status`.
+This module only finds the words. Whether anything is wrong is decided in `backups.agent.status`.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import NamedTuple
 
-from backstay.agent.status import (
+from backstay.backups.agent.status import (
     ATTEMPT_FAILED,
     BACKUP_IN_FUTURE,
     COPY_TAMPERED,
@@ -20,7 +20,7 @@ from backstay.agent.status import (
     VERIFICATION_FAILED,
     ClusterStatus,
 )
-from backstay.agent.status_summary import retirement_text, summary
+from backstay.backups.agent.status_summary import retirement_text, summary
 from backstay.console.backup_list import Backup
 from backstay.console.text_format import moment, span
 from backstay.repository.notes.verification_results import rank

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
-from backstay.agent.gaps import Span
+from backstay.backups.agent.gaps import Span
 
 _WIDTH = 1000
 _MOST_LABELS = 15

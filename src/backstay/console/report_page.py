@@ -8,8 +8,8 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from backstay import __version__
-from backstay.agent import report_summary as words
-from backstay.agent.report import EventKind, Report
+from backstay.backups.agent import report_summary as words
+from backstay.backups.agent.report import EventKind, Report
 from backstay.console.charts import Scale, marks, percent
 from backstay.console.templates import filled
 from backstay.repository.record.entries import OK, Kind

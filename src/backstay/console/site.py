@@ -14,8 +14,8 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.gaps import Promises, Span, find_spans
-from backstay.agent.status import ClusterStatus
+from backstay.backups.agent.gaps import Promises, Span, find_spans
+from backstay.backups.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup, read_backups
 from backstay.console.responses import Options
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name

@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backup.folder.survey import Survey
+from backstay.backups.folder.survey import Survey
+from backstay.backups.restore.backup_files import BackupFacts, BackupFile
 from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.cluster.peer_handshake import FailedHandshake
 from backstay.errors import BackstayError
@@ -35,7 +36,6 @@ from backstay.host.member.processes import RemovedFile
 from backstay.host.service_commands import ServiceManager
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import NO_LOG, LogEnd, Survivor
-from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import hex_id
 from backstay.verdict.state import FIRST_REVISION, ClusterState, DataHash

@@ -16,19 +16,19 @@ from datetime import datetime
 from pathlib import Path, PurePosixPath
 
 from backstay import errors
-from backstay.agent.journal import RunJournal
-from backstay.backup.host_state import WriterState
-from backstay.backup.signing_keys import admitted_writer, new_writer
+from backstay.backups.agent.journal import RunJournal
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.signing_keys import admitted_writer, new_writer
+from backstay.backups.deploy.deployment import Deployment, deployment_name
+from backstay.backups.deploy.environment import needed_variables, save_variables
+from backstay.backups.deploy.installed_options import UnitOptions, installed_options, with_installed
+from backstay.backups.deploy.systemd import systemd_units
+from backstay.backups.deploy.systemd_install import UNITS, changed_units, enabled_units, install, start
 from backstay.blobs.local import LocalStore
 from backstay.config.model import Cluster, Configuration, Form
 from backstay.config.parser import load, read
 from backstay.config.search_path import SYSTEM
 from backstay.crypto.signatures import SEED_SIZE, SigningKey
-from backstay.deploy.deployment import Deployment, deployment_name
-from backstay.deploy.environment import needed_variables, save_variables
-from backstay.deploy.installed_options import UnitOptions, installed_options, with_installed
-from backstay.deploy.systemd import systemd_units
-from backstay.deploy.systemd_install import UNITS, changed_units, enabled_units, install, start
 from backstay.durable import rewrite
 from backstay.etcd.client import Client
 from backstay.formats.break_kind import BreakKind

@@ -159,7 +159,7 @@ def _has_repository(store: BlobStore, name: str) -> bool:
 
 def _choose(files: Sequence[BucketFile]) -> str:
     """The next step that names the newest of `files` that may be a snapshot; "" if there is none."""
-    from backstay.backup.folder.scan import may_be_backup
+    from backstay.backups.folder.scan import may_be_backup
 
     likely = [file for file in files if file.blob.size and may_be_backup(file.blob.name)]
     newest = max(likely, key=lambda file: (file.blob.modified, file.address), default=None)

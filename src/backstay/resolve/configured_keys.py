@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.backup.init import RECOVERY_LABEL
+from backstay.backups.create.init import RECOVERY_LABEL
 from backstay.config.model import Form, RepositoryEntry
 from backstay.crypto.key_slots import read_identities
 from backstay.repository.repository import open_repository

@@ -8,11 +8,11 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 
 from backstay import errors
+from backstay.backups.deploy.deployment import Deployment, minutes_between_looks, service_namespace, timing_of
 from backstay.blobs.location import parse_location
 from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
-from backstay.deploy.deployment import Deployment, minutes_between_looks, service_namespace, timing_of
 from backstay.durable.mounts import share_mount_points
 from backstay.resolve import repositories
 from backstay.resolve.repository_names import named_cluster

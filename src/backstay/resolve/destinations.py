@@ -12,10 +12,12 @@ from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
-from backstay.agent.objectives import Promised, promised
-from backstay.agent.plain_destination import PlainCopy
-from backstay.agent.repository_destination import RepositoryCopy, Tools
-from backstay.backup.host_state import WriterState
+from backstay.backups.agent.objectives import Promised, promised
+from backstay.backups.agent.plain_destination import PlainCopy
+from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.plain.compress_encrypt import Sealing
+from backstay.backups.plain.destination import Destination
 from backstay.blobs import parse_location
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form, RepositoryEntry
@@ -30,8 +32,6 @@ from backstay.repository.repository import Documents, Repository
 from backstay.resolve.hints import require_mounted
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
-from backstay.rotate.compress_encrypt import Sealing
-from backstay.rotate.destination import Destination
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import ThreadedWorkers

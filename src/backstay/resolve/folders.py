@@ -1,6 +1,6 @@
 """Lets a folder of snapshot files stand for one of them, for every command that reads a backup.
 
-The rules are in `backstay.backup.folder`. They are imported only for a directory, because most sources are files.
+The rules are in `backstay.backups.folder`. They are imported only for a directory, because most sources are files.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ def is_folder(source: str | Path) -> bool:
     """Whether `source` is a directory with snapshot files, and neither a repository nor a data directory."""
     if source == "live" or not os.path.isdir(source) or os.path.exists(Path(source, DESCRIPTION)):
         return False
-    from backstay.backup.folder.scan import has_snapshots
+    from backstay.backups.folder.scan import has_snapshots
 
     return has_snapshots(Path(source))
 
@@ -35,7 +35,7 @@ def needs_choice(source: str | Path) -> bool:
     """Whether `source` is a folder in which a file must be chosen. A folder with only one snapshot opens like that file."""
     if not is_folder(source):
         return False
-    from backstay.backup.folder.scan import has_one_snapshot
+    from backstay.backups.folder.scan import has_one_snapshot
 
     return not has_one_snapshot(Path(source))
 
@@ -45,10 +45,10 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
 
     Raises the errors of `read_wanted`, `survey` and `choose`.
     """
-    from backstay.backup.folder.choice import choose, doubts, read_wanted
-    from backstay.backup.folder.clusters import foreign_files
-    from backstay.backup.folder.survey import Outcome, survey
-    from backstay.backup.folder.timestamps import CLOCK_SKEW
+    from backstay.backups.folder.choice import choose, doubts, read_wanted
+    from backstay.backups.folder.clusters import foreign_files
+    from backstay.backups.folder.survey import Outcome, survey
+    from backstay.backups.folder.timestamps import CLOCK_SKEW
 
     now = SystemClock().now()
     wanted = read_wanted(at, now)

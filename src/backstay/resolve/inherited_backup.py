@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
 
+from backstay.backups.restore.restore import plan_restore, restore
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.errors import BackstayError, KeyUnavailable
@@ -32,7 +33,6 @@ from backstay.repository.retention.pins import reserved
 from backstay.resolve.clusters import host_root
 from backstay.resolve.repositories import Access, opened_repository, read_root_key, state_of
 from backstay.resolve.retention_policy import with_entry_of
-from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file

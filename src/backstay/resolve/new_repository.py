@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
-from backstay.backup import init
-from backstay.backup.init import Founded, InitOptions, new_recipient
+from backstay.backups.create import init
+from backstay.backups.create.init import Founded, InitOptions, new_recipient
 from backstay.blobs.capability_probe import STORE_KEEPS_OBJECTS
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.crypto.key_slots import AgeIdentity, identity_of

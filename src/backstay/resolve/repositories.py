@@ -23,7 +23,7 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 
 if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read a file do not need it
-    from backstay.backup.host_state import WriterState
+    from backstay.backups.create.host_state import WriterState
     from backstay.blobs import BlobStore
     from backstay.blobs.location import Location
     from backstay.blobs.wrappers.rate_limit import Rate
@@ -214,7 +214,8 @@ def opened_repository(
     `read_only` is for commands that only read, and for dry runs; `may_pin` lets them still reserve a backup. `cache` is a directory
     for blocks of a remote repository, which stay encrypted. Commands that verify or write must not use a cache.
 
-    With `accepts_remains`, the recovery kit as an identity opens a repository whose older files are gone (`repair.recovery_kit`).
+    With `accepts_remains`, the recovery kit as an identity opens a repository whose older files are gone
+    (`backups.repair.recovery_kit`).
     With `reads_only_new`, the documents of a remote repository come from the state directory, unless a listing shows a change.
     Suggested commands call the repository by its `name` in the configuration, if it has one.
     """
@@ -320,9 +321,9 @@ def _remains(store: BlobStore, access: Access) -> Repository | None:
             roots += [key.public for key in read_signing_keys(text, name)]
     if not roots:
         return None
+    from backstay.backups.repair.documents import repository_id
+    from backstay.backups.repair.recovery_kit import open_remains
     from backstay.crypto.pasted_keys import age_identities_in
-    from backstay.repair.documents import repository_id
-    from backstay.repair.recovery_kit import open_remains
     from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
     from backstay.repository.repository import open_repository
 
@@ -392,7 +393,7 @@ def state_of(access: Access, repository: Repository, key: SigningKey | None = No
 
 def state_at(access: Access, repository_id: str, location: str, key: SigningKey | None = None) -> WriterState:
     """As `state_of`, for a repository that cannot be opened yet."""
-    from backstay.backup.host_state import WriterState
+    from backstay.backups.create.host_state import WriterState
     from backstay.durable import LocalDisk
 
     return WriterState(access.state_directory, repository_id, LocalDisk(), key).at(location)

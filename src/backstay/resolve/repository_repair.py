@@ -7,14 +7,14 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 
 from backstay import errors
-from backstay.backup.host_state import StateOfCopy, WriterState
+from backstay.backups.create.host_state import StateOfCopy, WriterState
+from backstay.backups.repair.documents import ROOT_DOCUMENTS, overlay_documents, repository_id
+from backstay.backups.repair.plan import RepairPlan, plan_repair
+from backstay.backups.repair.transfer import Transfer, find_transfers
 from backstay.blobs.interface import BlobStore, older_versions_of
 from backstay.blobs.wrappers.overlay import OverlayStore
 from backstay.config.model import Form
 from backstay.crypto.key_slots import recipient_id
-from backstay.repair.documents import ROOT_DOCUMENTS, overlay_documents, repository_id
-from backstay.repair.plan import RepairPlan, plan_repair
-from backstay.repair.transfer import Transfer, find_transfers
 from backstay.repository.lineage.catalogue import BROKEN, readable_facts
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import lost_points

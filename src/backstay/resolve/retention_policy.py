@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.retention.other_copies import held_elsewhere
 from backstay.config.model import Cluster, Form
 from backstay.config.parser import load
 from backstay.config.search_path import find
@@ -17,7 +18,6 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named
-from backstay.retention.other_copies import held_elsewhere
 from backstay.telemetry import Reporter
 
 

@@ -87,7 +87,7 @@ def open_point_server(
     First rebuilds and verifies the backup in an unnamed file in `scratch`. The repository is not needed afterwards.
     Raises what `open_backup` and `open_private` raise.
     """
-    from backstay.restore.temporary_snapshot import open_private
+    from backstay.backups.restore.temporary_snapshot import open_private
 
     _refuse_joining(settings)
     # Revisions after the backup come from the archive.

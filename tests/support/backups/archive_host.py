@@ -6,10 +6,10 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from backstay.backup.archive.batch_writer import Cutter, Tail
-from backstay.backup.archive.root_backup import archive_directory, put_root
-from backstay.backup.archive.spool import Spool
-from backstay.backup.archive.uploader import Sender
+from backstay.backups.archive.batch_writer import Cutter, Tail
+from backstay.backups.archive.root_backup import archive_directory, put_root
+from backstay.backups.archive.spool import Spool
+from backstay.backups.archive.uploader import Sender
 from backstay.durable import LocalDisk
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.selection import choose

@@ -6,7 +6,7 @@ import itertools
 import random
 from collections.abc import Sequence
 
-from backstay.agent.scheduler import AgentReport
+from backstay.backups.agent.scheduler import AgentReport
 from backstay.policy.tiers import Tier
 from tests.support.backups.days import (
     CLOCK,

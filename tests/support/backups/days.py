@@ -18,11 +18,11 @@ from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from backstay import errors
-from backstay.agent.destination import CheckResult, CopyState, Stored
-from backstay.agent.journal import RunMemory, decode, encode
-from backstay.agent.metrics import Sample, samples
-from backstay.agent.objectives import Promised, promised
-from backstay.agent.scheduler import Agent, AgentReport
+from backstay.backups.agent.destination import CheckResult, CopyState, Stored
+from backstay.backups.agent.journal import RunMemory, decode, encode
+from backstay.backups.agent.metrics import Sample, samples
+from backstay.backups.agent.objectives import Promised, promised
+from backstay.backups.agent.scheduler import Agent, AgentReport
 from backstay.policy.retention.decide import Kept, decide, only_oldest
 from backstay.policy.retention.guards import LARGEST_SHARE, Guard, Reach, guards_of
 from backstay.policy.retention.points import Point

@@ -15,11 +15,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from backstay.backup.archive.base_backup import make_base
-from backstay.backup.archive.follower import Follower, FollowerStatus, Intervals
-from backstay.backup.archive.service import opened_follower
-from backstay.backup.archive.spool import MOST_BYTES
-from backstay.backup.host_state import WriterState
+from backstay.backups.archive.base_backup import make_base
+from backstay.backups.archive.follower import Follower, FollowerStatus, Intervals
+from backstay.backups.archive.service import opened_follower
+from backstay.backups.archive.spool import MOST_BYTES
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.restore.temporary_snapshot import open_private
 from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import SALT_SIZE
 from backstay.crypto.signatures import SigningKey
@@ -40,7 +41,6 @@ from backstay.repository.records import record_of
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import put_trust
-from backstay.restore.temporary_snapshot import open_private
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_at
 from backstay.telemetry import SilentProgress

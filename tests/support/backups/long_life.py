@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
-from backstay.deploy.environment import environment_file
+from backstay.backups.deploy.environment import environment_file
 from backstay.sources import Selection
 from backstay.sources.open import open_direct
 from tests.support.backups.installation import KEYS, PLACES, VALUE_BYTES, Backup, History, Installation

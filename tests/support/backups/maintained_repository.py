@@ -14,6 +14,10 @@ from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path
 
+from backstay.backups.retention.mark import MarkResult, commit_change, recallable, undelete
+from backstay.backups.retention.merge import MergeResult, merge
+from backstay.backups.retention.policy_check import stored_runs
+from backstay.backups.retention.sweep import SweepResult, sweep
 from backstay.blobs.interface import BlobStore
 from backstay.formats.mvcc import decode_key_value
 from backstay.history.retained import uncompared_points
@@ -26,10 +30,6 @@ from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository, open_repository
 from backstay.repository.retention.pins import TTL
-from backstay.retention.mark import MarkResult, commit_change, recallable, undelete
-from backstay.retention.merge import MergeResult, merge
-from backstay.retention.policy_check import stored_runs
-from backstay.retention.sweep import SweepResult, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import Cluster, Element, SampleRepository, SetClock, normalised
 from tests.support.services.memory_store import MemoryStore

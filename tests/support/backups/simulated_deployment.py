@@ -7,18 +7,18 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.objectives import promised
-from backstay.agent.plain_destination import PlainCopy
-from backstay.agent.repository_destination import RepositoryCopy, Tools
-from backstay.backup.host_state import WriterState
-from backstay.backup.live_snapshot import ReadCluster
+from backstay.backups.agent.objectives import promised
+from backstay.backups.agent.plain_destination import PlainCopy
+from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.live_snapshot import ReadCluster
+from backstay.backups.plain.compress_encrypt import Sealing
+from backstay.backups.plain.destination import Destination as PlainPlace
 from backstay.blobs.interface import Blob, Chunks, Content
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.repository.repository import Repository, open_repository
-from backstay.rotate.compress_encrypt import Sealing
-from backstay.rotate.destination import Destination as PlainPlace
 from backstay.snapshot.save import SnapshotSource, save
 from backstay.telemetry import SilentProgress
 from tests.support.backups.days import DAY, DOWN, FULL, PLACES, Outage, SimulatedClock

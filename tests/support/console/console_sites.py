@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from backstay.agent.status import ClusterStatus
+from backstay.backups.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup
 from backstay.console.site import Dataset, Site
 from backstay.repository.record.entries import Entry, Kind, Promise

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+from backstay.backups.restore.restore import DataDirOptions
 from backstay.durable import Disk, LocalDisk
-from backstay.restore.restore import DataDirOptions
 from backstay.snapshot.restore import (
     Changes,
     NewCluster,

@@ -24,15 +24,15 @@ from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 
+from backstay.backups.plain.compress_encrypt import Sealing
+from backstay.backups.plain.destination import Destination, examine, flaw_of_bytes
+from backstay.backups.plain.run import RotateOptions, rotate
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
 from backstay.crypto import read_recipients
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.policy.plain_retention import Retention
-from backstay.rotate.compress_encrypt import Sealing
-from backstay.rotate.destination import Destination, examine, flaw_of_bytes
-from backstay.rotate.run import RotateOptions, rotate
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import CANARY, Cluster

@@ -10,9 +10,9 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 from backstay import errors
-from backstay.agent.status import ATTEMPT_FAILED
-from backstay.backup.folder.survey import Outcome, SnapshotFile, Survey
-from backstay.backup.folder.timestamps import TimeSource
+from backstay.backups.agent.status import ATTEMPT_FAILED
+from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey
+from backstay.backups.folder.timestamps import TimeSource
 from backstay.cluster.peer_handshake import FailedHandshake, Fault
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import run_checks

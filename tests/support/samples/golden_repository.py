@@ -11,10 +11,10 @@ from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 
+from backstay.backups.restore.restore import plan_restore, restore
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk
 from backstay.repository.points.writer_state import encode_memory
-from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backups.maintained_repository import MaintainedRepository

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.agent.destination import CopyState, Verified
-from backstay.agent.status import CopyStatus, judge
+from backstay.backups.agent.destination import CopyState, Verified
+from backstay.backups.agent.status import CopyStatus, judge
 from backstay.blobs.local import LocalStore
 from backstay.console.backup_summary import verdict
 from backstay.console.pages import changes, clusters

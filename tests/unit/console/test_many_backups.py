@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.agent.destination import CopyState, Verified
-from backstay.agent.status import CopyStatus, judge
+from backstay.backups.agent.destination import CopyState, Verified
+from backstay.backups.agent.status import CopyStatus, judge
 from backstay.blobs.local import LocalStore
 from backstay.console import server
 from backstay.console.backup_list import Backup

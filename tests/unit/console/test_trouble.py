@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.agent.journal import CopyMemory, RunJournal, RunMemory
+from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.blobs.local import LocalStore
 from backstay.cli.commands.console.site import made_site
 from backstay.cli.output.reporter import Reporting

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+from backstay.backups.restore.backup_files import BackupFacts, BackupFile
 from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.doctor.facts import Answer, ApiServerFacts, Facts, LiveFacts, Peer, PrivatePath
 from backstay.errors.unknown import Unknown
@@ -18,7 +19,6 @@ from backstay.host import ClockState, Connection, DiskSpace, Listener, Process
 from backstay.host.discovery import Discovery, Installation, InstallationKind
 from backstay.host.discovery.urls import host_of
 from backstay.host.logs import Log, parse_log
-from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.text.values import ClusterId, MemberId, Revision
 from backstay.verdict.state import DataHash
 

@@ -13,14 +13,14 @@ import pytest
 import trustme
 
 from backstay import errors
+from backstay.backups.plain.file_names import record_name
+from backstay.backups.restore import backup_files
 from backstay.doctor.facts import Answer, EarlierHistory, LiveFacts
 from backstay.doctor.probes.backups import earlier_history
 from backstay.etcd.messages.results import Header
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
 from backstay.host import LocalHost
-from backstay.restore import backup_files
-from backstay.rotate.file_names import record_name
 from backstay.text.values import ClusterId, MemberId, Revision
 from tests.support.incidents.emptied_disk import authority_of, kubernetes_backup
 from tests.unit.doctor.healthy import URL, api_server, facts, health, live

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backups.restore import backup_files
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes import store
 from backstay.doctor.probes.deadline import Probes
 from backstay.errors.unknown import Unknown
 from backstay.host import LocalHost, silent_mounts
 from backstay.host.silent_mounts import Mount
-from backstay.restore import backup_files
 from backstay.telemetry import SilentProgress
 from tests.support.incidents.doctor_units import said
 from tests.unit.doctor.healthy import NOW

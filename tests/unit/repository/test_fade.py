@@ -8,6 +8,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backups.restore.restore import plan_restore
+from backstay.backups.restore.verify import verify
+from backstay.backups.retention.mark import commit_change, undelete
+from backstay.backups.retention.sweep import ClusterPolicy, sweep
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.errors import BackstayError
 from backstay.policy.retention.policy import Policy, Rule
@@ -18,10 +22,6 @@ from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.selection import choose
 from backstay.repository.retention.holds import put_hold
 from backstay.repository.retention.pins import pinned
-from backstay.restore.restore import plan_restore
-from backstay.restore.verify import verify
-from backstay.retention.mark import commit_change, undelete
-from backstay.retention.sweep import ClusterPolicy, sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.forged_commits import Forger

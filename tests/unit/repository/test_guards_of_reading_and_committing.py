@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from backstay import errors
+from backstay.backups.retention.policy_check import stored_runs
 from backstay.crypto.object_encryption import HEADER_SIZE, EpochKey, ObjectClass, decode_header
 from backstay.errors import BackstayError
 from backstay.repository import object_names
@@ -22,7 +23,6 @@ from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Repository, new_epoch
 from backstay.repository.run.reader import WINDOW_BYTES, RunReader
 from backstay.repository.trust.documents import TrustedRecipient
-from backstay.retention.policy_check import stored_runs
 from backstay.text.values import Revision
 from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history

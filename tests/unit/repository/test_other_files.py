@@ -6,14 +6,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.copy.transfer import copy_repository
+from backstay.backups.copy.transfer import copy_repository
+from backstay.backups.restore.verify import verify
 from backstay.crypto.signatures import LARGEST_DOCUMENT
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import encode_manifest
 from backstay.repository.object_names import manifest, trust
 from backstay.repository.trust.documents import encode_trust
-from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.maintained_repository import MaintainedRepository

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backups.retention.sweep import sweep
 from backstay.blobs.interface import Content
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
 from backstay.errors import BackstayError
@@ -16,7 +17,6 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import new_epoch
 from backstay.repository.retention.maintenance_lock import TTL, break_lease, lease_state, maintaining
 from backstay.repository.retention.pins import RENEWED_AFTER, Pin, pinned, pinned_points, remove_stale_pins
-from backstay.retention.sweep import sweep
 from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import SetClock, entropy_of, small_history
 from tests.support.services.memory_store import MemoryStore

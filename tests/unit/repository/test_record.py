@@ -7,7 +7,7 @@ from unittest import mock
 
 import pytest
 
-from backstay.copy.transfer import copy_repository
+from backstay.backups.copy.transfer import copy_repository
 from backstay.crypto.signatures import SigningKey
 from backstay.repository.record import segments
 from backstay.repository.record.entries import Entry, Kind

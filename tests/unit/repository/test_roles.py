@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.agent.repository_destination import RepositoryCopy, Tools
-from backstay.backup.host_state import WriterState
+from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.retention.sweep import sweep
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
@@ -25,7 +26,6 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import put_hold, read_holds, release_hold
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import put_trust, with_maintainers
-from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backups.forged_commits import FORGERIES, Forger
 from tests.support.backups.maintained_repository import MaintainedRepository

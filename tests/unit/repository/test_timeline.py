@@ -8,7 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from backstay import errors
-from backstay.copy.transfer import copy_repository
+from backstay.backups.copy.transfer import copy_repository
+from backstay.backups.restore.verify_archive import archive_findings
+from backstay.backups.retention.plan import lost_archive
+from backstay.backups.retention.sweep import sweep
 from backstay.crypto.signatures import SigningKey
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.spans import archived_spans, gap_ends
@@ -18,9 +21,6 @@ from backstay.repository.points.selection import choose, choose_newest
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.revocation import archive_loss, put_revocation
 from backstay.repository.trust.update import plan_revocation, put_trust
-from backstay.restore.verify_archive import archive_findings
-from backstay.retention.plan import lost_archive
-from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backups.followed_cluster import BatchWriter
 from tests.support.backups.forged_commits import Forger

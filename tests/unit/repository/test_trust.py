@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.agent.repository_state import read_heads
+from backstay.backups.agent.repository_state import read_heads
 from backstay.crypto.key_slots import PassphraseRule, identity_of
 from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
@@ -213,7 +213,7 @@ def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
     assert len(read_catalogue(repository).points) == 2
     assert kind_of(lambda: read_heads(repository, repo.now)) is errors.REPOSITORY_ROLLED_BACK
     assert kind_of(lambda: plan_rewrap(repository, repository.trust.recipients)) is errors.REPOSITORY_ROLLED_BACK
-    repo.memory = None  # a host that remembers knows by itself (tests/unit/backup/test_host_state.py)
+    repo.memory = None  # a host that remembers knows by itself (tests/unit/backups/create/test_host_state.py)
     assert kind_of(lambda: repo.commit(cluster, store=rolled_back)) is errors.REPOSITORY_ROLLED_BACK
     # Who opened the repository a moment before the trust was changed has lost nothing.
     early = repo.repository()

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from backstay import errors
+from backstay.backups.restore.verify import verify
 from backstay.blobs.interface import BlobStore
 from backstay.crypto.key_slots import identity_of
 from backstay.crypto.signatures import SigningKey
@@ -17,7 +18,6 @@ from backstay.repository.repository import Repository, new_epoch, open_repositor
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.rewrap import epochs, plan_rewrap, rewrap, slot_names
 from backstay.repository.trust.update import plan_revocation, put_trust
-from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import SampleRepository, small_history

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup.signing_keys import admitted_writer, plan_admission, put_key
+from backstay.backups.create.signing_keys import admitted_writer, plan_admission, put_key
 from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
 from backstay.cli.options.shared import switch_option
 from backstay.errors.suggest import OWN, suggest

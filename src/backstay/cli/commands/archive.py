@@ -13,10 +13,10 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup.archive.follower import FollowerStatus, Intervals
-from backstay.backup.archive.root_backup import archive_directory, newest_root
-from backstay.backup.archive.service import ArchiveJob, keep_archive
-from backstay.backup.archive.status_files import resent_text
+from backstay.backups.archive.follower import FollowerStatus, Intervals
+from backstay.backups.archive.root_backup import archive_directory, newest_root
+from backstay.backups.archive.service import ArchiveJob, keep_archive
+from backstay.backups.archive.status_files import resent_text
 from backstay.cli.commands.backup import USUAL_CLUSTER
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import ask_password, chosen_file, connection_options

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
-from backstay.backup import create as create_backup
-from backstay.backup.changed_records import Computing
-from backstay.backup.companions.paths import LAYOUTS
-from backstay.backup.comparison import BACKUP_NOT_REMEMBERED
-from backstay.backup.create import BackupOptions, BackupPlan, BackupReport
+from backstay.backups.companions.paths import LAYOUTS
+from backstay.backups.create import create as create_backup
+from backstay.backups.create.changed_records import Computing
+from backstay.backups.create.comparison import BACKUP_NOT_REMEMBERED
+from backstay.backups.create.create import BackupOptions, BackupPlan, BackupReport
 from backstay.cli import invocation
 from backstay.cli.commands.restore.companions import companion_plain
 from backstay.cli.options.packed_snapshots import adopt_log_option, tell_what_opening_found
@@ -213,7 +213,7 @@ def command(
             is_held = bool(why) and _held(opened, report, why, state.signing_key(), clock, call.reporting)
             locked: tuple[Finding, ...] = ()
             if configured is not None and call.access.named is not None and call.access.named.entry.lock:
-                from backstay.retention.object_lock import lock
+                from backstay.backups.retention.object_lock import lock
 
                 policy = call.access.named.entry.retention(configured.tier)
                 locked = lock(opened, report.point.manifest, report.point.new_runs, policy)
@@ -299,7 +299,7 @@ def _companions(
                 next_step="add --with-companions with the files to encrypt, or leave out --companion-recipient",
             )
         return None, ()
-    from backstay.backup.companions.collect import collect, collect_available
+    from backstay.backups.companions.collect import collect, collect_available
 
     recipients = recipients or (configured.companion_recipients if configured is not None else ())
     companion_recipients(recipients)  # refuse bad recipients before reading anything
@@ -389,7 +389,7 @@ def opened_source(
             tell_what_opening_found(store, reporting)
             yield store, {"kind": "directory" if store.path.is_dir() else "file", "name": store.path.name}, None
         return
-    from backstay.backup.live_snapshot import saved_cluster
+    from backstay.backups.create.live_snapshot import saved_cluster
 
     def chosen(member: ChosenMember) -> None:
         tell_detail(member.why)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from backstay.backups.restore.verify import verify
 from backstay.cli.commands.verify import as_data, as_text
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import switch_option
@@ -11,7 +12,6 @@ from backstay.cli.output.backups import say_shared_names
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity, worst
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 
 

@@ -9,19 +9,19 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup.host_state import StateOfCopy
+from backstay.backups.copy.plan import CopyPlan, make_plan
+from backstay.backups.copy.transfer import CopyReport, copy_repository
+from backstay.backups.create.host_state import StateOfCopy
+from backstay.backups.retention.object_lock import lock_again, lock_copy, lock_earlier, lock_held
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import pairs
-from backstay.copy.plan import CopyPlan, make_plan
-from backstay.copy.transfer import CopyReport, copy_repository
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.resolve.repositories import opened_store
 from backstay.resolve.repository_names import Named, look_up
-from backstay.retention.object_lock import lock_again, lock_copy, lock_earlier, lock_held
 from backstay.text.values import size_text
 
 

@@ -10,6 +10,11 @@ from pathlib import Path
 
 import click
 
+from backstay.backups.restore.drill import DrillOptions, DrillReport, drill
+from backstay.backups.restore.drill_backup import drill_point
+from backstay.backups.restore.server_check import ServerAnswer
+from backstay.backups.restore.verify import Drill, verify
+from backstay.backups.restore.verify_levels import POINT_SEALED
 from backstay.cli.commands.verify import MEMBERS, store_fact
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import SourceArgument
@@ -31,11 +36,6 @@ from backstay.resolve.etcd_program import etcd_for_drills, unused_images
 from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.sources import chosen_point, find_repository, refuse_point
-from backstay.restore.drill import DrillOptions, DrillReport, drill
-from backstay.restore.drill_backup import drill_point
-from backstay.restore.server_check import ServerAnswer
-from backstay.restore.verify import Drill, verify
-from backstay.restore.verify_levels import POINT_SEALED
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress

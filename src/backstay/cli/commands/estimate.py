@@ -10,7 +10,8 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup.estimate import Measured, measure
+from backstay.backups.create.estimate import Measured, measure
+from backstay.backups.restore.forecast import estimated_seconds
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.output.json_yaml import Plain
@@ -19,7 +20,6 @@ from backstay.durable import scratch_directory, scratch_place
 from backstay.policy.estimate import ALL_KEPT, Estimate, estimate, points_on_one_base
 from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import BUILT_IN
-from backstay.restore.forecast import estimated_seconds
 from backstay.snapshot.opened import Unpacking, open_store
 from backstay.text.values import size_text
 

@@ -8,6 +8,8 @@ from datetime import datetime
 import click
 
 from backstay import errors
+from backstay.backups.retention.mark import require_maintainer
+from backstay.backups.retention.object_lock import lock_held
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import given_time, switch_option
 from backstay.cli.output.backups import time_plain
@@ -24,8 +26,6 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import same_holds
 from backstay.repository.retention.holds import LONGEST_REASON, Hold, put_hold, read_holds, release_hold
 from backstay.resolve.retention_policy import with_entry_of
-from backstay.retention.mark import require_maintainer
-from backstay.retention.object_lock import lock_held
 
 
 def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:

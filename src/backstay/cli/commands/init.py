@@ -11,8 +11,8 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup import init
-from backstay.backup.init import Founded, InitOptions
+from backstay.backups.create import init
+from backstay.backups.create.init import Founded, InitOptions
 from backstay.blobs.location import parse_location
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import Format, switch_option

@@ -7,7 +7,7 @@ from datetime import timedelta
 import click
 
 from backstay import errors
-from backstay.backup.companions.recovery_kit import PROVEN_WITHIN, Kit, encryption_providers, judge, slots_of_epoch
+from backstay.backups.companions.recovery_kit import PROVEN_WITHIN, Kit, encryption_providers, judge, slots_of_epoch
 from backstay.cli.commands.recipient import proven_plain
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.output.backups import time_plain

@@ -6,6 +6,8 @@ from collections.abc import Collection, Sequence
 from typing import TypeAlias
 
 from backstay import errors
+from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
+from backstay.backups.retention.policy_check import notice, read_marked_points
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.shared import Format, switch_option
 from backstay.cli.output.archive_spans import spans_plain, spans_table
@@ -34,8 +36,6 @@ from backstay.repository.notes.verification_results import failed_points, newest
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.folders import is_folder
-from backstay.restore.verify_archive import ARCHIVE_DAMAGED
-from backstay.retention.policy_check import notice, read_marked_points
 from backstay.text.plural import counted
 from backstay.text.values import size_text
 

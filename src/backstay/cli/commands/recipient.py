@@ -14,8 +14,8 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup.init import new_recipient, require_answer
-from backstay.backup.signing_keys import plan_rotation, put_key
+from backstay.backups.create.init import new_recipient, require_answer
+from backstay.backups.create.signing_keys import plan_rotation, put_key
 from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.backups import time_plain

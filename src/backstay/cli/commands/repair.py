@@ -9,9 +9,14 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup import create as create_backup
-from backstay.backup.companions.collect import collect
-from backstay.backup.create import BackupOptions
+from backstay.backups.companions.collect import collect
+from backstay.backups.create import create as create_backup
+from backstay.backups.create.create import BackupOptions
+from backstay.backups.repair.apply import replace_files, write_off_backups, write_off_files
+from backstay.backups.repair.transfer import transfer_backups
+from backstay.backups.restore.verify import verify
+from backstay.backups.retention.mark import require_maintainer, undelete
+from backstay.backups.retention.object_lock import lock_again, lock_held
 from backstay.cli.commands.backup import USUAL_CLUSTER, opened_source
 from backstay.cli.commands.verify import store_fact
 from backstay.cli.options.repository import RepositoryCall, repository_command
@@ -24,8 +29,6 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
 from backstay.policy.key_loss import MAX_KEY_LOSS
-from backstay.repair.apply import replace_files, write_off_backups, write_off_files
-from backstay.repair.transfer import transfer_backups
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest, require_cluster
@@ -41,9 +44,6 @@ from backstay.resolve.inherited_backup import release_continued
 from backstay.resolve.repositories import opened_store
 from backstay.resolve.repository_names import configured_cluster, connection_to, look_up
 from backstay.resolve.repository_repair import PlannedRepair, planned_repair
-from backstay.restore.verify import verify
-from backstay.retention.mark import require_maintainer, undelete
-from backstay.retention.object_lock import lock_again, lock_held
 from backstay.snapshot.verify import Level
 from backstay.sources import LIVE
 from backstay.telemetry import Progress

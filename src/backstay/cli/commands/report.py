@@ -9,9 +9,9 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.agent.report import Event, Report
-from backstay.agent.report_summary import caveats, event_text, objectives
-from backstay.agent.status import worst_status
+from backstay.backups.agent.report import Event, Report
+from backstay.backups.agent.report_summary import caveats, event_text, objectives
+from backstay.backups.agent.status import worst_status
 from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files, given_time

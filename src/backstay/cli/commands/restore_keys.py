@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
+from backstay.backups.restore.keys import KeyAction, KeyStep, plan_keys, write_keys
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.sources import source_options
@@ -17,7 +18,6 @@ from backstay.cli.output.tables import printable
 from backstay.errors.suggest import advice
 from backstay.resolve.sources import Sources
 from backstay.resolve.store_keys import decrypted
-from backstay.restore.keys import KeyAction, KeyStep, plan_keys, write_keys
 from backstay.sources import Selection, key_bytes, key_text
 from backstay.text.plural import counted
 from backstay.text.values import Revision, size_text

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import click
 
-from backstay.agent.destination import Verified
-from backstay.agent.status import ClusterStatus, CopyStatus, worst_status
-from backstay.agent.status_summary import worst_first
+from backstay.backups.agent.destination import Verified
+from backstay.backups.agent.status import ClusterStatus, CopyStatus, worst_status
+from backstay.backups.agent.status_summary import worst_first
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.backups import time_plain
@@ -77,8 +77,8 @@ def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | No
         words = ("status", *((call.location,) if call.location else ()))
         write_status(html, statuses, call.location or "", cluster, call.access, call.reporting, words)
     if metrics_file is not None:
-        from backstay.agent.metrics import exposition, status_samples
-        from backstay.agent.metrics_export import write_textfile
+        from backstay.backups.agent.metrics import exposition, status_samples
+        from backstay.backups.agent.metrics_export import write_textfile
         from backstay.durable import LocalDisk
 
         samples = (sample for status in worst_first(statuses) for sample in status_samples(status))

@@ -13,6 +13,9 @@ from typing import Any
 import click
 
 from backstay import errors
+from backstay.backups.restore.verify import RepositoryVerification, store_verification, verify
+from backstay.backups.restore.verify_archive import archive_findings
+from backstay.backups.restore.verify_levels import POINT_SEALED
 from backstay.cli.grammar import TextType
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
@@ -35,9 +38,6 @@ from backstay.repository.points.selection import choose_point
 from backstay.repository.repository import Repository
 from backstay.resolve.folders import is_folder
 from backstay.resolve.repositories import Access, state_of
-from backstay.restore.verify import RepositoryVerification, store_verification, verify
-from backstay.restore.verify_archive import archive_findings
-from backstay.restore.verify_levels import POINT_SEALED
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.text.plural import counted
@@ -149,8 +149,8 @@ def verify_backups(
     drill = None
     progress = call.reporting.watch()
     if level == DRILLED:
+        from backstay.backups.restore.drill_backup import drill_point
         from backstay.resolve.etcd_program import etcd_for_drills
-        from backstay.restore.drill_backup import drill_point
 
         name, _, password = user.partition(":")
         drill = functools.partial(

@@ -36,7 +36,7 @@ from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.resolve.repository_names import look_up
 
 if TYPE_CHECKING:
-    from backstay.backup.host_state import WriterState
+    from backstay.backups.create.host_state import WriterState
     from backstay.repository.repository import Repository
 
 KEYS = "Keys and state"

@@ -8,9 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.backup.folder.choice import choose, doubts
-from backstay.backup.folder.clusters import foreign_files
-from backstay.backup.folder.survey import Outcome, SnapshotFile, Survey, survey
+from backstay.backups.folder.choice import choose, doubts
+from backstay.backups.folder.clusters import foreign_files
+from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey, survey
 from backstay.cli.context import Call
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain

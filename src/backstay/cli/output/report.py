@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from backstay.agent.report import Event, Report
-from backstay.agent.report_summary import (
+from backstay.backups.agent.report import Event, Report
+from backstay.backups.agent.report_summary import (
     caveats,
     event_text,
     incidents_text,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from backstay import errors
-from backstay.agent.status import ClusterStatus
+from backstay.backups.agent.status import ClusterStatus
 from backstay.cli.output.backups import say_other_clusters
 from backstay.cli.output.reporter import Reporting
 from backstay.errors.suggest import advice

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
-from backstay.agent.destination import Verified
-from backstay.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
-from backstay.agent.status_summary import headline, retirement_text, summary, worst_first
+from backstay.backups.agent.destination import Verified
+from backstay.backups.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
+from backstay.backups.agent.status_summary import headline, retirement_text, summary, worst_first
 from backstay.cli.output.backups import level_text
 from backstay.cli.output.findings import findings_table
 from backstay.cli.output.line_wrap import is_screen, paragraph

@@ -8,9 +8,9 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from backstay import errors
-from backstay.agent.gaps import Span
-from backstay.agent.status import ClusterStatus
-from backstay.agent.status_summary import headline, summary, worst_first
+from backstay.backups.agent.gaps import Span
+from backstay.backups.agent.status import ClusterStatus
+from backstay.backups.agent.status_summary import headline, summary, worst_first
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Drop, failed_ids, is_only_newest_readable, largest_drop, proof, verdict
 from backstay.console.charts import Label, Timeline, marks, percent, timeline

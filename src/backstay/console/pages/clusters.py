@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.agent.status import ClusterStatus
-from backstay.agent.status_summary import headline
+from backstay.backups.agent.status import ClusterStatus
+from backstay.backups.agent.status_summary import headline
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Headline, verdict
 from backstay.console.responses import Page

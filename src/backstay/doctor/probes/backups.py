@@ -16,8 +16,9 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from backstay.backup.folder.scan import has_snapshots
-from backstay.backup.folder.survey import Survey, survey
+from backstay.backups.folder.scan import has_snapshots
+from backstay.backups.folder.survey import Survey, survey
+from backstay.backups.restore.backup_files import BackupFacts, BackupFile
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, LargeKey, StoredFacts
 from backstay.doctor.probes import store
 from backstay.errors import BackstayError
@@ -31,7 +32,6 @@ from backstay.host.discovery import Installation
 from backstay.host.silent_mounts import is_below
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.sources.authority import AUTHORITY_FLAG, PUBLISHED
-from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.snapshot.opened import Unpacking, open_file
 from backstay.sources import Selection, key_text
 from backstay.sources.live import LiveSource

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
+from backstay.backups.restore import backup_files
 from backstay.doctor.facts import Facts, History, LiveFacts, StoredFacts
 from backstay.doctor.probes import backups, disks, log_files, machine, members, peer_ports, store
 from backstay.doctor.probes.deadline import Probes
@@ -30,7 +31,6 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap import survivors
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.journal import STANDING_BY
-from backstay.restore import backup_files
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress

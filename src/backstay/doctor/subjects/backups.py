@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import timedelta
 
-from backstay.agent.repository_state import is_in_future
-from backstay.agent.status import ATTEMPT_FAILED, future_finding
+from backstay.backups.agent.repository_state import is_in_future
+from backstay.backups.agent.status import ATTEMPT_FAILED, future_finding
 from backstay.doctor.facts import EarlierHistory, Facts
 from backstay.doctor.rule import check
 from backstay.errors.findings import Finding, Severity, declare

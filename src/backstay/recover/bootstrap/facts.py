@@ -12,6 +12,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.restore.drill_times import DrillTimes
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.cluster.start_timeouts import ELECTION_SECONDS, lasts, seconds_to_start
@@ -41,7 +42,6 @@ from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import SourceChoice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
 from backstay.recover.votes import voter_of, votes_of
-from backstay.restore.drill_times import DrillTimes
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot import restore as snapshot_restore

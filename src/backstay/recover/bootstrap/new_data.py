@@ -14,6 +14,8 @@ from dataclasses import asdict, replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.restore.restore import DataDirOptions
+from backstay.backups.restore.server_check import count_restored
 from backstay.durable import Disk, durable_directory, make_parents, translated, write_durable
 from backstay.durable.rename import move
 from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
@@ -26,8 +28,6 @@ from backstay.recover.sources.choice import SourceChoice, why_not_all
 from backstay.recover.sources.reader import ONLY_A_BACKUP, reopened
 from backstay.recover.sources.rows import with_loss
 from backstay.recover.step_context import Result, Work
-from backstay.restore.restore import DataDirOptions
-from backstay.restore.server_check import count_restored
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking

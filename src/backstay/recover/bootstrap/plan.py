@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.restore.drill_times import WITHOUT_A_DRILL, DrillTimes
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.errors.suggest import OWN, advice, options, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
@@ -33,7 +34,6 @@ from backstay.recover.peers import client_url_of
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.rows import SourceRow
-from backstay.restore.drill_times import WITHOUT_A_DRILL, DrillTimes
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
 from backstay.text.notices import Routine, notice_fields

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from backstay.backups.restore.server_check import ServerAnswer
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.recover.bootstrap import steps
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss, nothing, unknown
@@ -16,7 +17,6 @@ from backstay.recover.bootstrap.plan import RecoverPlan, staging_beside
 from backstay.recover.sources.candidate import Kind, unpacking_for
 from backstay.recover.sources.rows import SourceRow
 from backstay.recover.step_context import Work
-from backstay.restore.server_check import ServerAnswer
 from backstay.snapshot.opened import Unpacking
 
 

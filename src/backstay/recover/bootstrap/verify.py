@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.restore.server_check import ServerAnswer, ask, ask_counts
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.quarantine import quarantined
 from backstay.cluster.start_timeouts import seconds_to_start
@@ -23,7 +24,6 @@ from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.step_context import Work
-from backstay.restore.server_check import ServerAnswer, ask, ask_counts
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot.restore import RestoreResult

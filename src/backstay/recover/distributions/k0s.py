@@ -22,7 +22,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay import errors
-from backstay.backup.companions.paths import CONFIGURATION
+from backstay.backups.companions.paths import CONFIGURATION
 from backstay.durable import Disk, translated
 from backstay.errors.suggest import OWN, ROUTINE, Command, advice, fragment, options, suggest
 from backstay.host.discovery import HostFiles, K0sController, etcd_flags

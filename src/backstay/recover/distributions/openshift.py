@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from backstay import errors
-from backstay.backup.companions.places import STATIC_POD_RESOURCES
+from backstay.backups.companions.places import STATIC_POD_RESOURCES
 from backstay.durable import Disk, durable_directory
 from backstay.errors.suggest import READ_ONLY, ROUTINE, suggest
 from backstay.recover.distributions.procedure import (

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backup.companions.collect import collect_available
-from backstay.backup.companions.paths import ENCRYPTION
+from backstay.backups.companions.collect import collect_available
+from backstay.backups.companions.paths import ENCRYPTION
 from backstay.durable import Disk, durable_file, translated
 from backstay.errors import BackstayError
 from backstay.errors.suggest import ROUTINE, Command, advice, fragment, quoted, suggest

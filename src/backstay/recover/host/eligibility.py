@@ -9,7 +9,7 @@ import os
 from pathlib import Path
 
 from backstay import errors
-from backstay.backup.companions.places import STATIC_POD_RESOURCES
+from backstay.backups.companions.places import STATIC_POD_RESOURCES
 from backstay.errors import BackstayError
 from backstay.errors.suggest import advice, fragment
 from backstay.etcd.connection_options import Endpoint

@@ -15,7 +15,7 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from backstay import errors
-from backstay.backup.companions.paths import PKI
+from backstay.backups.companions.paths import PKI
 from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.layout import CertificateKind
 from backstay.durable import Disk, translated, write_durable

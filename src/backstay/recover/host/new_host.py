@@ -19,6 +19,7 @@ from pathlib import Path
 from cryptography import x509
 
 from backstay import errors
+from backstay.backups.restore.companions import write_companions
 from backstay.durable import Disk, make_parents, translated, write_durable
 from backstay.errors.suggest import advice, fragment
 from backstay.etcd.connection_options import Credentials, Endpoint
@@ -31,7 +32,6 @@ from backstay.recover.host.kubelet_certificate import missing_certificate
 from backstay.recover.host.plan import HostPlan, PlannedStep
 from backstay.recover.host.relocation import Relocation, find_relocation, relocate
 from backstay.repository.points.companions import CompanionFile
-from backstay.restore.companions import write_companions
 from backstay.text.plural import counted
 
 FILES = "files"

@@ -20,8 +20,8 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from backstay import errors
-from backstay.backup.companions.paths import ENCRYPTION, KUBECONFIG, PKI
-from backstay.backup.companions.places import keys_of
+from backstay.backups.companions.paths import ENCRYPTION, KUBECONFIG, PKI
+from backstay.backups.companions.places import keys_of
 from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.layout import CertificateKind
 from backstay.errors.suggest import ROUTINE, advice, suggest

@@ -10,6 +10,11 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.plain.breaks import files_before_gaps, is_held_on_suspicion
+from backstay.backups.plain.destination import Destination, examine
+from backstay.backups.plain.file_names import AGE, HOLD_SUFFIX
+from backstay.backups.plain.origin import Origin
+from backstay.backups.restore import backup_files
 from backstay.blobs import BlobStore
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk, durable_file
@@ -20,11 +25,6 @@ from backstay.host.discovery.identity import is_from_other_etcd
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.plain_retention import Whose
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
-from backstay.restore import backup_files
-from backstay.rotate.breaks import files_before_gaps, is_held_on_suspicion
-from backstay.rotate.destination import Destination, examine
-from backstay.rotate.file_names import AGE, HOLD_SUFFIX
-from backstay.rotate.origin import Origin
 from backstay.snapshot.opened import Unpacking
 from backstay.verdict.source_options import SourceOptions
 

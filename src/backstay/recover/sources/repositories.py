@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from backstay import errors
+from backstay.backups.restore.restore import plan_restore, restore
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
@@ -31,7 +32,6 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import read_break_holds, recovery_that_released
 from backstay.repository.retention.pins import reserved
-from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import Clock
 from backstay.sources.repository.open import open_state
 from backstay.telemetry import Progress

@@ -9,6 +9,7 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from backstay.backups.restore.restore import DataDirOptions, RestoredPoint, plan_restore, restore
 from backstay.durable import Disk
 from backstay.etcd.messages.transactions import prefix_end
 from backstay.formats import mvcc, schema
@@ -20,7 +21,6 @@ from backstay.repository.points.native_records import spilled_bytes
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
 from backstay.repository.retention.pins import reserved
-from backstay.restore.restore import DataDirOptions, RestoredPoint, plan_restore, restore
 from backstay.runtime.clock import Clock
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.restore.source_check import SourceFacts, facts_of_contents
@@ -43,7 +43,7 @@ class UnreadBackup:
     """The temporary space for sorting its records."""
 
     def restore(self, options: DataDirOptions, *, disk: Disk, clock: Clock, progress: Progress) -> RestoredPoint:
-        """Write and prove the data directory. Raises as `restore.restore` does."""
+        """Write and prove the data directory. Raises as `backups.restore.restore` does."""
         with reserved(self.repository, self.manifest):
             point = PointReader(self.repository, self.manifest)
             plan = plan_restore(point, options.targets[0].directory, directory=options)

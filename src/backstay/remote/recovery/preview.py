@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backup.companions.collect import collect
-from backstay.backup.companions.places import layout_of
+from backstay.backups.companions.collect import collect
+from backstay.backups.companions.places import layout_of
 from backstay.errors.suggest import OWN, Command, options, suggest
 from backstay.host.discovery import HostFiles, InstallationKind
 from backstay.recover import JoinOptions, RecoverOptions, RecoverPlan

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import backstay
 from backstay import errors
+from backstay.backups.deploy.service_pod import BACKUPS
 from backstay.cluster.etcd_binary import version_numbers
-from backstay.deploy.service_pod import BACKUPS
 from backstay.errors import BackstayError
 from backstay.errors.suggest import READ_ONLY, Command, advice, fragment, options, suggest
 from backstay.etcd.connection_options import Endpoint

@@ -9,7 +9,7 @@ import posixpath
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from backstay.deploy.service_pod import BACKUPS, etcd_sidecar
+from backstay.backups.deploy.service_pod import BACKUPS, etcd_sidecar
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
 from backstay.remote.statefulset.backups import BackupCronJob

@@ -8,9 +8,9 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.record_spool import send_entries
-from backstay.agent.repository_destination import RepositoryCopy
-from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
+from backstay.backups.agent.record_spool import send_entries
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.create.live_snapshot import CompanionOptions, ReadCluster, read_cluster
 from backstay.config.model import Cluster
 from backstay.durable import LocalDisk
 from backstay.host import Host

@@ -11,6 +11,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.restore.drill_times import recall_times
+from backstay.backups.restore.drilled_files import was_drilled
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.durable.rename import move
 from backstay.host import Host
@@ -46,8 +48,6 @@ from backstay.repository.points.selection import LATEST
 from backstay.resolve.recovery.own_backups import former_members, remembered_members
 from backstay.resolve.recovery.sources import Found, RecoverySources
 from backstay.resolve.sources import Sources
-from backstay.restore.drill_times import recall_times
-from backstay.restore.drilled_files import was_drilled
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.telemetry import Progress, Reporter

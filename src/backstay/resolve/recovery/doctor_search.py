@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
-from backstay.backup.host_state import furthest_point
+from backstay.backups.create.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
 from backstay.doctor.probes.machine import started_by_hand, unmanaged_etcd

@@ -11,10 +11,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.deploy.deployment import deployment_name
 from backstay.config.model import Cluster
 from backstay.config.parser import load
 from backstay.config.search_path import SYSTEM, find
-from backstay.deploy.deployment import deployment_name
 from backstay.host.discovery import HostFiles, systemd_syntax
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings

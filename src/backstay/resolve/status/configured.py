@@ -13,16 +13,16 @@ from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
-from backstay.agent.destination import CopyState
-from backstay.agent.journal import CopyMemory, RunJournal, RunMemory
-from backstay.agent.objectives import Promised
-from backstay.agent.problems import Problem
-from backstay.agent.scheduler import plans_of
-from backstay.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
-from backstay.agent.troubles import host_problems
-from backstay.backup.archive.status_files import present_problems
-from backstay.backup.companions.collect import COMPANION_LEFT_OUT
-from backstay.backup.companions.gaps import gaps
+from backstay.backups.agent.destination import CopyState
+from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.problems import Problem
+from backstay.backups.agent.scheduler import plans_of
+from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
+from backstay.backups.agent.troubles import host_problems
+from backstay.backups.archive.status_files import present_problems
+from backstay.backups.companions.collect import COMPANION_LEFT_OUT
+from backstay.backups.companions.gaps import gaps
 from backstay.config.model import Cluster
 from backstay.config.objectives import Copy, promise_of
 from backstay.config.parser import load

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from backstay.agent.plain_state import plain_state
-from backstay.agent.status import ClusterStatus, judge
+from backstay.backups.agent.plain_state import plain_state
+from backstay.backups.agent.status import ClusterStatus, judge
+from backstay.backups.plain.destination import Destination, examine
+from backstay.backups.plain.origin import Origin
 from backstay.durable import LocalDisk
 from backstay.history.last_backups import LastBackups
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.status.repository import unconfigured_copy
-from backstay.rotate.destination import Destination, examine
-from backstay.rotate.origin import Origin
 from backstay.runtime.clock import SystemClock
 
 

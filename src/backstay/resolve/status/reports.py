@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.agent.destination import CopyState
-from backstay.agent.report import Report, make_report, with_recorded_troubles
-from backstay.agent.repository_destination import RepositoryCopy
-from backstay.agent.repository_state import copy_state_of, read_heads
-from backstay.agent.status import judge
-from backstay.backup.host_state import WriterState
+from backstay.backups.agent.destination import CopyState
+from backstay.backups.agent.report import Report, make_report, with_recorded_troubles
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.repository_state import copy_state_of, read_heads
+from backstay.backups.agent.status import judge
+from backstay.backups.create.host_state import WriterState
 from backstay.blobs.wrappers.cache import ListingCacheStore
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of

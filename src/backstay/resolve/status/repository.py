@@ -6,9 +6,10 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.agent.destination import CopyState
-from backstay.agent.repository_state import copy_state_of, recent_entries, with_comparisons
-from backstay.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.backups.agent.destination import CopyState
+from backstay.backups.agent.repository_state import copy_state_of, recent_entries, with_comparisons
+from backstay.backups.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.backups.retention.policy_check import notice, read_marked_points
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
@@ -18,7 +19,6 @@ from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.retention.break_holds import break_findings
 from backstay.resolve.repositories import Access, opened_repository, state_of
-from backstay.retention.policy_check import notice, read_marked_points
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 

@@ -9,7 +9,8 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup.init import Founded, InitOptions
+from backstay.backups.create.init import Founded, InitOptions
+from backstay.backups.deploy.deployment import deployment_name
 from backstay.cli.commands.config.init import named_locations, next_commands, tell_shared_disk
 from backstay.cli.commands.init import single_writer_option
 from backstay.cli.context import Call, own_command
@@ -17,7 +18,6 @@ from backstay.cli.options.shared import chosen_file, config_option
 from backstay.cli.output.tables import pairs
 from backstay.config.parser import load, read
 from backstay.config.template import with_repository
-from backstay.deploy.deployment import deployment_name
 from backstay.durable import LocalDisk, rewrite, write_durable
 from backstay.resolve.clusters import host_root
 from backstay.resolve.configured_keys import existing_recipients

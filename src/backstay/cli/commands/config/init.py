@@ -12,9 +12,9 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.agent.alert_receivers import read_receiver
-from backstay.backup.companions.gaps import gaps, layout_for
-from backstay.backup.init import new_recipient
+from backstay.backups.agent.alert_receivers import read_receiver
+from backstay.backups.companions.gaps import gaps, layout_for
+from backstay.backups.create.init import new_recipient
 from backstay.blobs.location import parse_location
 from backstay.cli.commands.init import labelled_recipients, recipient_option, single_writer_option
 from backstay.cli.commands.run.alerts import send_test

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.status import ClusterStatus, judge
+from backstay.backups.agent.status import ClusterStatus, judge
 from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.reporter import Reporting
 from backstay.console.pages.backups import status_page

@@ -10,6 +10,9 @@ import click
 from click.core import ParameterSource
 
 from backstay import errors
+from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.kubernetes import cronjob_objects
+from backstay.backups.deploy.pod import FILES, SERVICE_USER, SYSTEM, PodOptions, ServiceOptions
 from backstay.cli.commands.deploy.manifests import manifest_name, manifest_text, manifests_heading
 from backstay.cli.commands.deploy.output import deliver, directory_option
 from backstay.cli.commands.deploy.service import checked_service, secret_key
@@ -17,9 +20,6 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.cli.output.reporter import Reporting
 from backstay.config.parser import load
-from backstay.deploy.deployment import Deployment
-from backstay.deploy.kubernetes import cronjob_objects
-from backstay.deploy.pod import FILES, SERVICE_USER, SYSTEM, PodOptions, ServiceOptions
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.formats.cron import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from backstay.deploy.deployment import Deployment
-from backstay.deploy.pod import FILES, KubernetesObject, PodOptions
+from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.pod import FILES, KubernetesObject, PodOptions
 from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
 
 

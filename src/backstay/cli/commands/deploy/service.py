@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from backstay import errors
-from backstay.deploy.deployment import Deployment
-from backstay.deploy.pod import FILES, SecretKey, ServiceOptions
+from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.pod import FILES, SecretKey, ServiceOptions
 
 
 def secret_key(text: str, option: str) -> SecretKey | None:

@@ -9,14 +9,14 @@ from pathlib import Path, PurePosixPath
 import click
 
 from backstay import errors
+from backstay.backups.deploy.installed_options import UnitOptions, installed_options, with_installed
+from backstay.backups.deploy.systemd import systemd_units
+from backstay.backups.deploy.systemd_install import UNITS
 from backstay.cli.commands.deploy.output import deliver, directory_option
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.config.parser import load
-from backstay.deploy.installed_options import UnitOptions, installed_options, with_installed
-from backstay.deploy.systemd import systemd_units
-from backstay.deploy.systemd_install import UNITS
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, advice, arguments, suggest
 from backstay.resolve.clusters import host_root

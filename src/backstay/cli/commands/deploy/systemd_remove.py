@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.systemd_install import REMOVED, UNITS, plan_removal, remove
 from backstay.cli.context import Call
 from backstay.cli.output.tables import pairs
 from backstay.config.parser import load
-from backstay.deploy.deployment import Deployment
-from backstay.deploy.systemd_install import REMOVED, UNITS, plan_removal, remove
 from backstay.durable import LocalDisk
 from backstay.host import systemd
 from backstay.resolve.clusters import host_root

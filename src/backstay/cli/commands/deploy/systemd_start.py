@@ -8,13 +8,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.journal import RunJournal
+from backstay.backups.agent.journal import RunJournal
+from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.environment import save_variables
+from backstay.backups.deploy.systemd_install import UNITS, enabled_units, install, link_configuration, start
 from backstay.cli.context import Call
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.config.search_path import SYSTEM
-from backstay.deploy.deployment import Deployment
-from backstay.deploy.environment import save_variables
-from backstay.deploy.systemd_install import UNITS, enabled_units, install, link_configuration, start
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice

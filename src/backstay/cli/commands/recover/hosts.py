@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
+from backstay.backups.deploy.environment import storage_variables
 from backstay.cli.commands.recover import host_reports as texts
 from backstay.cli.commands.recover.prompts import ask_for_source, show_plan, show_report, wants_details
 from backstay.cli.commands.recover.reports import question
@@ -21,7 +22,6 @@ from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.options import statefulset
 from backstay.cli.options.hosts import administrator_of, caller_of, connected_hosts, refuse_other_options
 from backstay.crypto.key_services import IDENTITY_WORD
-from backstay.deploy.environment import storage_variables
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.remote.hosts import Hosts

@@ -11,6 +11,9 @@ from typing import NamedTuple
 import click
 
 from backstay import errors
+from backstay.backups.restore.pin import kept_from_deletion
+from backstay.backups.restore.restore import DataDirOptions, PointPlan, RestoredPoint, plan_restore, restore
+from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.cli.commands.restore.companions import CompanionsRestore
 from backstay.cli.commands.restore.data_dir import DirectoryOptions, directory_options
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
@@ -44,9 +47,6 @@ from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
-from backstay.restore.pin import kept_from_deletion
-from backstay.restore.restore import DataDirOptions, PointPlan, RestoredPoint, plan_restore, restore
-from backstay.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from backstay.backups.restore.companions import require_companions, restore_companions
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import columns, printable
@@ -12,7 +13,6 @@ from backstay.durable import LocalDisk
 from backstay.repository.points.companions import Companion
 from backstay.repository.points.reader import PointReader
 from backstay.resolve.repositories import Access
-from backstay.restore.companions import require_companions, restore_companions
 from backstay.text.plural import counted
 from backstay.text.values import size_text
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import click
 
 from backstay import errors
+from backstay.backups.restore.restore import DataDirOptions, is_directory_target
 from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.errors.suggest import fragment
-from backstay.restore.restore import DataDirOptions, is_directory_target
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.restore import Changes, LeaseTreatment, members
 from backstay.snapshot.restore.targets import all_targets, own_target

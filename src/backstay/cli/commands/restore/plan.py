@@ -7,6 +7,7 @@ import tempfile
 from datetime import timedelta
 from pathlib import Path
 
+from backstay.backups.restore.forecast import NOT_IN_ETCD, Duration, RestoredContent, duration, look_ahead
 from backstay.cli.output.backups import state_plain, state_rows, state_summary, time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import Align, bullets, columns, pairs
@@ -19,7 +20,6 @@ from backstay.repository.notes.verification_results import read_facts
 from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
-from backstay.restore.forecast import NOT_IN_ETCD, Duration, RestoredContent, duration, look_ahead
 from backstay.sources.repository import RepositorySource
 from backstay.text.plural import counted
 from backstay.text.values import size_text, span_text

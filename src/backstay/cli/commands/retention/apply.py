@@ -8,14 +8,14 @@ from datetime import datetime
 import click
 
 from backstay import errors
+from backstay.backups.retention.mark import apply
+from backstay.backups.retention.plan import Plan
 from backstay.cli.commands.retention.plan import SHORT_HASH, WHY_REFUSED, as_plain, as_text
 from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.errors.suggest import advice
 from backstay.policy.retention.decide import decide
 from backstay.resolve.retention_policy import ConfiguredPolicy, configured_policies, with_entry_of
-from backstay.retention.mark import apply
-from backstay.retention.plan import Plan
 
 _HASH = re.compile(rf"[0-9a-f]{{{SHORT_HASH},64}}")
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 
+from backstay.backups.retention.merge import MergeResult, merge, plan_merge
 from backstay.cli.commands.retention.sweep import report_merges
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.retention.merge import MergeResult, merge, plan_merge
 from backstay.text.values import size_text
 
 

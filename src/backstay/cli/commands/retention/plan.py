@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 import click
 
+from backstay.backups.retention.plan import HEAD_LEVEL, Plan, lost_archive, policy_text
 from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import given_time
@@ -21,7 +22,6 @@ from backstay.policy.retention.expiry import kept_until
 from backstay.policy.retention.guards import Guard
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.resolve.retention_policy import with_entry_of
-from backstay.retention.plan import HEAD_LEVEL, Plan, lost_archive, policy_text
 from backstay.text.plural import counted
 from backstay.text.values import size_text
 

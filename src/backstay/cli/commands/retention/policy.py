@@ -15,6 +15,8 @@ from datetime import datetime, timedelta
 import click
 
 from backstay import errors
+from backstay.backups.retention.other_copies import held_by
+from backstay.backups.retention.plan import Plan, make_plan
 from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.output.backups import say_other_clusters
@@ -29,8 +31,6 @@ from backstay.repository.retention.holds import read_holds
 from backstay.repository.retention.pins import pinned_points
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.retention_policy import ConfiguredPolicy, configured_policy, copied_points
-from backstay.retention.other_copies import held_by
-from backstay.retention.plan import Plan, make_plan
 from backstay.text.time_zones import read_zone
 
 POLICY = "Policy"

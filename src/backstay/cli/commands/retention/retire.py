@@ -5,13 +5,13 @@ from __future__ import annotations
 import click
 
 from backstay import errors
+from backstay.backups.retention.mark import require_maintainer
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.output.times import time_plain
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.record.entries import retirement
 from backstay.repository.record.segments import append
 from backstay.resolve.retention_policy import configured_policies, with_entry_of
-from backstay.retention.mark import require_maintainer
 
 
 @repository_command(

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import click
 
+from backstay.backups.retention.merge_proof import MERGE_WRONG, MergeProofs
+from backstay.backups.retention.sweep import ClusterPolicy, SweepPlan, SweepResult, plan_sweep, sweep
 from backstay.cli.commands.retention.policy import parse_period
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import switch_option
@@ -12,8 +14,6 @@ from backstay.cli.output.reporter import Reporting
 from backstay.errors import ExitStatus
 from backstay.resolve.breaks import warn_of
 from backstay.resolve.retention_policy import configured_policies, copied_points, with_entry_of
-from backstay.retention.merge_proof import MERGE_WRONG, MergeProofs
-from backstay.retention.sweep import ClusterPolicy, SweepPlan, SweepResult, plan_sweep, sweep
 from backstay.text.values import size_text
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import click
 
 from backstay import errors
+from backstay.backups.retention.mark import recallable, undelete
+from backstay.backups.retention.policy_check import stored_runs
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.maintenance_changes import LONGEST_REASON
-from backstay.retention.mark import recallable, undelete
-from backstay.retention.policy_check import stored_runs
 from backstay.text.plural import counted
 
 

@@ -14,11 +14,11 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent import troubles
-from backstay.agent.alert_delivery import send
-from backstay.agent.alert_formats import Message
-from backstay.agent.alert_receivers import VARIABLE, Receiver, Service, meant_receiver, read_receiver
-from backstay.agent.alerts import (
+from backstay.backups.agent import troubles
+from backstay.backups.agent.alert_delivery import send
+from backstay.backups.agent.alert_formats import Message
+from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, Service, meant_receiver, read_receiver
+from backstay.backups.agent.alerts import (
     ARCHIVE,
     BACKUPS,
     BREAKS,
@@ -35,12 +35,12 @@ from backstay.agent.alerts import (
     further_alert_file,
     has_trouble,
 )
-from backstay.agent.maintainer import MaintenanceReport
-from backstay.agent.objectives import Promised
-from backstay.agent.problems import Trouble
-from backstay.agent.scheduler import AgentReport
-from backstay.agent.status import RUN_KILLED, UNIT_FAILED
-from backstay.backup.archive.status_files import present_problems
+from backstay.backups.agent.maintainer import MaintenanceReport
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.problems import Trouble
+from backstay.backups.agent.scheduler import AgentReport
+from backstay.backups.agent.status import RUN_KILLED, UNIT_FAILED
+from backstay.backups.archive.status_files import present_problems
 from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Configuration
 from backstay.durable import LocalDisk

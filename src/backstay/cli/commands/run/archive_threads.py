@@ -11,12 +11,12 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.problems import Problem, Trouble
-from backstay.agent.repository_destination import RepositoryCopy
-from backstay.agent.status import ARCHIVE_FAILING
-from backstay.backup.archive.follower import FollowerStatus, Intervals
-from backstay.backup.archive.service import ArchiveJob, keep_archive
-from backstay.backup.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
+from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.status import ARCHIVE_FAILING
+from backstay.backups.archive.follower import FollowerStatus, Intervals
+from backstay.backups.archive.service import ArchiveJob, keep_archive
+from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
 from backstay.cli.options.shared import ask_password
 from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Cluster

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.agent.destination import OwnMaintenance
-from backstay.agent.maintainer import MaintenanceOutcome, MaintenanceReport
-from backstay.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
+from backstay.backups.agent.destination import OwnMaintenance
+from backstay.backups.agent.maintainer import MaintenanceOutcome, MaintenanceReport
+from backstay.backups.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
@@ -21,7 +21,7 @@ from backstay.text.plural import counted
 from backstay.text.values import size_text
 
 if TYPE_CHECKING:
-    from backstay.restore.restore import RestoredPoint
+    from backstay.backups.restore.restore import RestoredPoint
 
 
 def plan_plain(plan: AgentPlan) -> dict[str, Plain]:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Protocol
 
 from backstay import errors
-from backstay.agent.journal import RunJournal
+from backstay.backups.agent.journal import RunJournal
 from backstay.cli.commands.run.archive_threads import Archives
 from backstay.cli.options.shared import chosen_file
 from backstay.cli.output.reporter import Reporting

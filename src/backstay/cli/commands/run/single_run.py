@@ -13,20 +13,23 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.agent.alerts import MAINTENANCE, open_problems, sent_alerts
-from backstay.agent.journal import RunJournal, RunMemory
-from backstay.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
-from backstay.agent.metrics import AGENT, LAST_SUCCESS, MAINTAINER, exposition, samples, trouble_samples
-from backstay.agent.metrics_export import push, series_beside, write_textfile
-from backstay.agent.objectives import Promised
-from backstay.agent.own_maintenance import is_due, maintain_own
-from backstay.agent.repository_destination import RepositoryCopy, Tools
-from backstay.agent.scheduler import Agent, AgentReport
-from backstay.agent.stalled_archives import stalled_archives
-from backstay.agent.troubles import copies_to_recheck, troubled_copies
-from backstay.agent.turns import Turns
-from backstay.backup.archive.status_files import read_reports
-from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
+from backstay.backups.agent.alerts import MAINTENANCE, open_problems, sent_alerts
+from backstay.backups.agent.journal import RunJournal, RunMemory
+from backstay.backups.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
+from backstay.backups.agent.metrics import AGENT, LAST_SUCCESS, MAINTAINER, exposition, samples, trouble_samples
+from backstay.backups.agent.metrics_export import push, series_beside, write_textfile
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.own_maintenance import is_due, maintain_own
+from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backups.agent.scheduler import Agent, AgentReport
+from backstay.backups.agent.stalled_archives import stalled_archives
+from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
+from backstay.backups.agent.turns import Turns
+from backstay.backups.archive.status_files import read_reports
+from backstay.backups.create.live_snapshot import CompanionOptions, ReadCluster, read_cluster
+from backstay.backups.deploy.deployment import metrics_name
+from backstay.backups.restore.drill_backup import drill_point
+from backstay.backups.restore.verify import Drill
 from backstay.cli import invocation
 from backstay.cli.commands.run.alerts import Alerts, archive_alarm, tell_invalid_configuration
 from backstay.cli.commands.run.archive_threads import Archives, reached_options
@@ -49,7 +52,6 @@ from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
-from backstay.deploy.deployment import metrics_name
 from backstay.durable import LocalDisk, remove_leftovers
 from backstay.errors import ExitStatus
 from backstay.etcd.connection_options import ConnectionOptions
@@ -60,13 +62,11 @@ from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.running_history import has_other_history
-from backstay.restore.drill_backup import drill_point
-from backstay.restore.verify import Drill
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, outcome
 
 if TYPE_CHECKING:
-    from backstay.restore.restore import RestoredPoint
+    from backstay.backups.restore.restore import RestoredPoint
 
 
 _FIRST_OF_SYSTEMD = 200
@@ -421,7 +421,7 @@ def _with_test_restore(
     opener: Callable[[], AbstractContextManager[ReadCluster]], tools: Tools, restored: list[RestoredPoint]
 ) -> Callable[[], AbstractContextManager[ReadCluster]]:
     """Like `opener`, but restores the data as a test before any place gets it, and adds the result to `restored`."""
-    from backstay.agent.restore_test import restore_as_test
+    from backstay.backups.agent.restore_test import restore_as_test
 
     @contextmanager
     def opened() -> Iterator[ReadCluster]:

@@ -12,10 +12,10 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent import troubles
-from backstay.agent.alerts import BREAKS, TOPICS, VERDICT, open_problems
-from backstay.agent.journal import RunMemory
-from backstay.agent.last_verdict import (
+from backstay.backups.agent import troubles
+from backstay.backups.agent.alerts import BREAKS, TOPICS, VERDICT, open_problems
+from backstay.backups.agent.journal import RunMemory
+from backstay.backups.agent.last_verdict import (
     LastVerdict,
     entry_of,
     is_news,
@@ -23,14 +23,14 @@ from backstay.agent.last_verdict import (
     read_last_verdict,
     store_last_verdict,
 )
-from backstay.agent.metrics import trouble_labels
-from backstay.agent.objectives import Promised
-from backstay.agent.problems import Trouble
-from backstay.agent.record_spool import RecordSpool, entries_of_killed_run, entries_of_run
-from backstay.agent.repository_destination import RepositoryCopy
-from backstay.agent.scheduler import AgentReport
-from backstay.agent.status import ARCHIVE_PAUSE, TROUBLE_OPEN, ClusterStatus
-from backstay.backup.archive.status_files import read_reports
+from backstay.backups.agent.metrics import trouble_labels
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.problems import Trouble
+from backstay.backups.agent.record_spool import RecordSpool, entries_of_killed_run, entries_of_run
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.scheduler import AgentReport
+from backstay.backups.agent.status import ARCHIVE_PAUSE, TROUBLE_OPEN, ClusterStatus
+from backstay.backups.archive.status_files import read_reports
 from backstay.cli.commands.run.alerts import Alerts
 from backstay.config.model import Cluster
 from backstay.durable import LocalDisk

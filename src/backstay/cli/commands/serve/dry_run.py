@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from backstay.backups.deploy.systemd import quoted
 from backstay.cli.options.shared import Format
 from backstay.cli.output.result import show
-from backstay.deploy.systemd import quoted
 from backstay.formats.data_directory import MEMBER
 from backstay.server.settings import AutoCompaction, CompactionMode, Resolved
 from backstay.text.values import size_text

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.backups.restore.pin import kept_from_deletion
 from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.candidates import read_candidates
@@ -20,7 +21,6 @@ from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.sources import find_repository, has_several_backups
-from backstay.restore.pin import kept_from_deletion
 from backstay.runtime.clock import SystemClock
 from backstay.server.settings import ServerSettings
 from backstay.snapshot.opened import open_store

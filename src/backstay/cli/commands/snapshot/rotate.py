@@ -13,6 +13,10 @@ from pathlib import Path
 import click
 
 from backstay import errors
+from backstay.backups.plain.cleanup import Cleanup, clean
+from backstay.backups.plain.compress_encrypt import Sealing
+from backstay.backups.plain.destination import Destination
+from backstay.backups.plain.run import Arrival, RotateOptions, Rotation, rotate
 from backstay.blobs import open_store, parse_location
 from backstay.blobs.wrappers.request_log import with_request_log
 from backstay.blobs.wrappers.retry import RetryingStore
@@ -35,10 +39,6 @@ from backstay.resolve.connection_options import ConnectionSettings, duration_sec
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.recovery.configured_backups import configured_key_loss
 from backstay.resolve.repositories import Access
-from backstay.rotate.cleanup import Cleanup, clean
-from backstay.rotate.compress_encrypt import Sealing
-from backstay.rotate.destination import Destination
-from backstay.rotate.run import Arrival, RotateOptions, Rotation, rotate
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.save.member_choice import running_source
 from backstay.text.values import size_text

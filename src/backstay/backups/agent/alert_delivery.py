@@ -1,0 +1,152 @@
+"""Sends a message to a `Receiver`: by mail, to a web hook, or to a command.
+
+A mail goes to the `server` of the receiver. If the receiver has none, the mail goes through sendmail, or else to the mail server
+on this host. The user and password for the server are in BACKSTAY_SMTP_USER and BACKSTAY_SMTP_PASSWORD. They are sent only over
+TLS, or to this host.
+"""
+
+from __future__ import annotations
+
+import shutil
+import smtplib
+import socket
+import ssl
+import subprocess
+from collections.abc import Callable, Mapping
+from email.message import EmailMessage
+from email.utils import format_datetime, make_msgid
+from functools import partial
+
+from backstay import __version__, errors
+from backstay.backups.agent.alert_formats import Message, hook_request
+from backstay.backups.agent.alert_receivers import Receiver
+from backstay.https.loopback import is_loopback
+from backstay.https.request import NoAnswer, client_context, exchange
+from backstay.runtime.child_processes import environment_for
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import ThreadedWorkers
+
+PATIENCE_SECONDS = 20.0
+"""How long a receiver may take in all."""
+_SENDMAIL_PATH = "/usr/sbin:/usr/lib:/usr/bin"
+_MAIL_PORT = 25
+_TLS_PORT = 465
+"""On port 465, TLS begins with the connection. On other ports, the server offers it."""
+
+
+def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
+    """Send `message`. Raises `ALERT_UNSENT`."""
+    if receiver.hook:
+        _deliver_with_timeout(receiver, partial(_post, receiver, message))
+    elif receiver.command:
+        _run(list(receiver.command), message.text, message, environment, receiver)
+    else:
+        _send_mail(receiver, message, environment)
+
+
+def _deliver_with_timeout(receiver: Receiver, deliver: Callable[[], None]) -> None:
+    """The timeout of a socket is not enough: it begins again with each byte that a slow server sends."""
+    (problem,) = ThreadedWorkers().work({"alert": deliver}, PATIENCE_SECONDS).values()
+    if isinstance(problem, errors.CopyLate):
+        raise _unsent_error(receiver, f"it did not answer within {PATIENCE_SECONDS:g} seconds")
+    if problem is not None:
+        raise problem
+
+
+def _post(receiver: Receiver, message: Message) -> None:
+    request = hook_request(receiver.service, receiver.hook, message, SystemClock().now())
+    try:
+        answer = exchange(
+            "POST", request.address, request.body, {**request.headers, "User-Agent": f"backstay/{__version__}"}
+        )
+    except NoAnswer as problem:
+        raise _unsent_error(receiver, str(problem)) from problem
+    if not 200 <= answer.status < 300:
+        raise _unsent_error(receiver, f"{answer.status} {answer.body[:200].decode(errors='replace').strip()}")
+
+
+def _run(command: list[str], text: str, message: Message, environment: Mapping[str, str], receiver: Receiver) -> None:
+    variables = {"BACKSTAY_CLUSTER": message.cluster, "BACKSTAY_ALERT_STATE": message.state}
+    try:
+        done = subprocess.run(
+            command,
+            input=text,
+            env=environment_for(environment=environment) | variables,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=PATIENCE_SECONDS,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:  # its text has the arguments, which may contain a token
+        raise _unsent_error(receiver, f"it did not end within {PATIENCE_SECONDS:g} seconds") from None
+    except OSError as problem:
+        raise _unsent_error(receiver, problem.strerror or type(problem).__name__) from problem
+    if done.returncode:
+        stderr = done.stderr.strip().splitlines() or [f"it ended with status {done.returncode}"]
+        raise _unsent_error(receiver, stderr[-1])
+
+
+def _send_mail(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
+    user = environment.get("BACKSTAY_SMTP_USER", "")
+    mail = EmailMessage()
+    mail["Subject"] = message.subject
+    mail["To"] = receiver.mail
+    sender = receiver.sender or (user if "@" in user else f"backstay@{socket.gethostname()}")
+    # Large providers refuse a mail without these two, and not every server adds them.
+    mail["Date"] = format_datetime(SystemClock().now())
+    mail["Message-ID"] = make_msgid(domain=sender.rpartition("@")[2])
+    mail["From"] = sender
+    mail["Auto-Submitted"] = "auto-generated"
+    mail.set_content(message.text)
+    if receiver.server:
+        _deliver_with_timeout(receiver, partial(_send_smtp, receiver, mail, receiver.server, environment))
+        return
+    program = shutil.which("sendmail", path=f"{environment.get('PATH', '')}:{_SENDMAIL_PATH}")
+    if program is not None:
+        try:
+            envelope = ["-f", receiver.sender] if receiver.sender else []
+            _run([program, "-i", "-t", *envelope], mail.as_string(), message, environment, receiver)
+            return
+        except errors.BackstayError:
+            pass  # a service in a sandbox cannot write into sendmail's queue, but can reach the mail server of the host
+    _deliver_with_timeout(receiver, partial(_send_smtp, receiver, mail, f"localhost:{_MAIL_PORT}", environment))
+
+
+def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment: Mapping[str, str]) -> None:
+    host, _, port = server.partition(":")
+    user = environment.get("BACKSTAY_SMTP_USER", "")
+    password = environment.get("BACKSTAY_SMTP_PASSWORD", "")
+    try:
+        with _connect(host, int(port or _MAIL_PORT)) as connection:
+            connection.ehlo()
+            is_private = is_loopback(host) or isinstance(connection, smtplib.SMTP_SSL)
+            if connection.has_extn("starttls") and not is_private:
+                connection.starttls(context=client_context() if user and password else _opportunistic_tls())
+                connection.ehlo()
+                is_private = True
+            if user and password:
+                if not is_private:
+                    raise _unsent_error(receiver, f"{host} does not offer TLS, so the password was not sent")
+                connection.login(user, password)
+            connection.send_message(mail)
+    except (OSError, smtplib.SMTPException, ValueError) as problem:
+        raise _unsent_error(receiver, f"the mail server {server} did not accept the message: {problem}") from problem
+
+
+def _opportunistic_tls() -> ssl.SSLContext:
+    """Without a password, the mail would also go to a server without TLS. So any certificate is better than none (RFC 7435)."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+def _connect(host: str, port: int) -> smtplib.SMTP:
+    if port == _TLS_PORT:
+        return smtplib.SMTP_SSL(host, port, timeout=PATIENCE_SECONDS, context=client_context())
+    return smtplib.SMTP(host, port, timeout=PATIENCE_SECONDS)
+
+
+def _unsent_error(receiver: Receiver, why: str) -> errors.BackstayError:
+    return errors.ALERT_UNSENT.error("the alert was not sent", where=str(receiver), why=why)

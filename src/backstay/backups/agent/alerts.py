@@ -1,0 +1,316 @@
+"""Decides when to send an alert, and what it says.
+
+A message is sent when a trouble begins, when it changes, once a day while it lasts, and when it ends. Each `Topic` has its own
+messages, so that a good backup does not end the alert about a failed drill. A trouble lasts until a run has looked at the same
+thing again.
+
+    STATE/clusters/<cluster>/alert-<topic>      JSON: the present trouble; the codes in the last message, and its time
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import logging
+import socket
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import field, replace
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.backups.agent.alert_delivery import send
+from backstay.backups.agent.alert_formats import Message
+from backstay.backups.agent.alert_receivers import Receiver, Service
+from backstay.backups.agent.problems import Problem, Trouble
+from backstay.durable import Disk, rewrite
+from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
+from backstay.runtime.quick_dataclass import dataclass
+
+_log = logging.getLogger(__name__)
+REMIND_AFTER = timedelta(days=1)
+_REPEAT_TO_ALERTMANAGER = timedelta(minutes=1)
+"""Alertmanager forgets its alerts when it restarts. It expects repetitions, and does not pass them on."""
+FILE_PREFIX = "alert-"
+
+
+@dataclass(frozen=True, slots=True)
+class Topic:
+    """One kind of work. `name` is that of its alert in Alertmanager. A trouble is told when it has lasted for `patience`.
+
+    The titles have a place for the cluster, and `ok_text` for the host.
+    """
+
+    name: str
+    failing: str
+    ok: str
+    ok_text: str
+    patience: timedelta = timedelta(0)
+    left_to_others: timedelta = timedelta(0)
+    """For how long this host does not repeat the alert of another host. That is limited, because the other one may lie."""
+
+
+BACKUPS = Topic(
+    name="BackstayBackupFailed",
+    failing="Backups of {} fail",
+    ok="Backups of {} work again",
+    left_to_others=REMIND_AFTER,
+    ok_text="The last run on {} saved and verified everything that was due.\n",
+)
+CHECKS = Topic(
+    name="BackstayCheckFailed",
+    failing="Backups of {} fail their checks",
+    ok="Backups of {} pass their checks again",
+    left_to_others=REMIND_AFTER,
+    ok_text="On {}, the last verification and the last drill have passed.\n",
+)
+MAINTENANCE = replace(CHECKS, name="BackstayMaintenanceFailed")
+RETENTION = Topic(
+    name="BackstayRetentionFailed",
+    failing="Old backups of {} are not deleted as planned",
+    ok="Old backups of {} are deleted as planned again",
+    ok_text="On {}, the retention rules were applied without a problem.\n",
+)
+PROMISES = Topic(
+    name="BackstayPromiseBroken",
+    failing="Backups of {} are made, but not as backstay.toml promises",
+    ok="Backups of {} are as promised again",
+    left_to_others=REMIND_AFTER,
+    ok_text="On {}, the last backup has its locks, its recipients and all its files.\n",
+)
+HOSTS = Topic(
+    name="BackstayHostMissing",
+    failing="A host that backs up {} has fallen silent",
+    ok="No host that backs up {} is silent any more",
+    ok_text="On {}, no other host is missed.\n",
+    left_to_others=timedelta.max,
+)
+BREAKS = Topic(
+    name="BackstayHistoryBreak",
+    failing="The etcd of {} has lost data",
+    ok="No backup of {} waits for your decision any more",
+    ok_text="On {}, no backup is held because of a break any more.\n",
+)
+_KEYS_GONE = replace(BREAKS, failing="Many keys of {} are gone", left_to_others=timedelta.max)
+"""Takes the place of `BREAKS` while there is only a suspicion."""
+ARCHIVE = Topic(
+    name="BackstayArchiveFailed",
+    failing="The archive of {} fails",
+    ok="The archive of {} works again",
+    ok_text="On {}, the archive stores every change again.\n",
+)
+STALLED_ARCHIVE = replace(
+    ARCHIVE, name="BackstayArchiveStalled", failing="The archive of {} has stopped", patience=timedelta(minutes=10)
+)
+VERDICT = Topic(
+    name="BackstayNeedsAttention",
+    failing="Backups of {} need attention",
+    ok="The trouble with the backups of {} is over",
+    left_to_others=REMIND_AFTER,
+    ok_text="On {}, the repositories no longer show the trouble of the last message.\n",
+)
+# Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
+_FILES = {
+    BACKUPS: "agent",
+    BREAKS: "breaks",
+    HOSTS: "hosts",
+    PROMISES: "promises",
+    CHECKS: "checks",
+    RETENTION: "retention",
+    MAINTENANCE: "maintainer",
+    ARCHIVE: "archive",
+    STALLED_ARCHIVE: "stalled-archive",
+    VERDICT: "verdict",
+}
+TOPICS = tuple(_FILES)
+_OF_ALL_RELEASES = ("code", "evidence", "remedy", "copy")
+"""The fields of a stored problem. 0.5.0 refuses any other, so the later ones are stored beside them."""
+
+
+@dataclass(frozen=True, slots=True)
+class LastAlert:
+    """The codes in the last message, and its time. The `present` trouble began at `since`, and was last `checked` then."""
+
+    codes: tuple[str, ...] = ()
+    time: datetime | None = None
+    present: Trouble = field(default_factory=Trouble)
+    since: datetime | None = None
+    checked: datetime | None = None
+    is_sent_elsewhere: bool = False
+    """Whether another host has sent the alert about `present`."""
+
+
+def due_message(
+    cluster: str,
+    trouble: Trouble,
+    last: LastAlert,
+    now: datetime,
+    topic: Topic = BACKUPS,
+    remind_after: timedelta = REMIND_AFTER,
+) -> Message | None:
+    """The message about the present `trouble` that is due now, if any."""
+    if not trouble.codes:
+        text = topic.ok_text.format(socket.gethostname())
+        return (
+            Message(cluster=cluster, state="ok", subject=topic.ok.format(cluster), text=text, name=topic.name)
+            if last.codes
+            else None
+        )
+    is_known = set(trouble.codes) == set(last.codes)
+    if is_known and last.time is not None and timedelta(0) <= now - last.time < remind_after:
+        return None
+    look = suggest(OWN, "backstay status --cluster {}", cluster)
+    where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
+    text = "\n".join([where, *map(str, trouble.problems), "", f"The state of all repositories: {look}", ""])
+    return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
+
+
+def alert_file(state: Path, cluster: str, topic: Topic) -> Path:
+    """The file of a topic, below the state directory."""
+    return state / "clusters" / cluster / f"{FILE_PREFIX}{_FILES[topic]}"
+
+
+def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiver) -> Path:
+    """The file of a topic for a receiver after the first. Each has its own, so that a retry goes only to the one that failed."""
+    usual = alert_file(state, cluster, topic)
+    digest = hashlib.sha256(repr((receiver.mail, receiver.hook, receiver.command)).encode()).hexdigest()
+    return usual.parent / "receivers" / digest[:16] / usual.name
+
+
+def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Problem]:
+    """The problems of a cluster that have begun on this host, and not ended."""
+    return [problem for topic in topics for problem in read_alert(alert_file(state, cluster, topic)).present.problems]
+
+
+def sent_alerts(state: Path, cluster: str) -> list[str]:
+    """The alerts that this host has sent and not ended, in the form in which hosts compare them."""
+    return [f"{topic.name} {code}" for topic in TOPICS for code in read_alert(alert_file(state, cluster, topic)).codes]
+
+
+def has_trouble(directory: Path) -> bool:
+    """Whether the last message of any topic in the `directory` of a cluster was about a trouble."""
+    return any(read_alert(file).codes for file in directory.glob(f"{FILE_PREFIX}*"))
+
+
+class Alarm:
+    """Sends the alerts about one topic of a cluster to `receiver`, and keeps its state in `file`.
+
+    Without a receiver, it only keeps the state, for `status` and the metrics.
+    """
+
+    def __init__(self, receiver: Receiver | None, file: Path, cluster: str, disk: Disk, topic: Topic = BACKUPS) -> None:
+        self._topic = topic
+        self._receiver = receiver
+        self._file = file
+        self._cluster = cluster
+        self._disk = disk
+
+    @property
+    def last(self) -> LastAlert:
+        """The stored state."""
+        return read_alert(self._file)
+
+    def note(self, trouble: Trouble, now: datetime, sent_elsewhere: Collection[str] = ()) -> LastAlert:
+        """Remember `trouble` for the next `tell`. Returns the new state, even if it cannot be stored."""
+        before = self.last
+        present = trouble.after(before.present)
+        since = (min(before.since or now, now)) if present.codes else None
+        state = replace(
+            before,
+            present=present,
+            since=since,
+            checked=now if self._topic.patience else None,
+            is_sent_elsewhere=since is not None
+            and all(f"{self._topic.name} {code}" in sent_elsewhere for code in present.codes),
+        )
+        if state != before:
+            with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the alert about it
+                self._store(state)
+        return state
+
+    def tell(
+        self,
+        trouble: Trouble | None,
+        now: datetime,
+        environment: Mapping[str, str],
+        *,
+        is_alone: bool = True,
+        sent_elsewhere: Collection[str] = (),
+    ) -> bool:
+        """Send the message that is due, and return whether there was one. `trouble` is None if there is no news.
+
+        `is_alone` is false if another cluster with the same receiver has a trouble. Raises `ALERT_UNSENT`; then the next call
+        tries again.
+        """
+        state = self.last if trouble is None else self.note(trouble, now, sent_elsewhere)
+        topic = _KEYS_GONE if state.present.is_suspicion else self._topic
+        if self._receiver is None or _is_left_to_others(state, topic, self._receiver, now):
+            return False
+        remind_after = timedelta.max if topic is _KEYS_GONE else REMIND_AFTER
+        if self._receiver.service is Service.ALERTMANAGER:
+            remind_after = _REPEAT_TO_ALERTMANAGER
+        message = due_message(self._cluster, state.present, state, now, topic, remind_after)
+        is_early = state.since is not None and (state.checked or now) - state.since < self._topic.patience
+        if message is None or (is_early and not state.codes):
+            return False
+        others = (file for file in self._file.parent.glob(f"{FILE_PREFIX}*") if file != self._file)
+        is_last = is_alone and not any(read_alert(file).codes for file in others)
+        _log.info("sending the alert %r to %s", message.subject, self._receiver)
+        send(self._receiver, replace(message, is_last=is_last), environment)
+        self._store(replace(state, codes=state.present.codes, time=now))
+        return True
+
+    def _store(self, state: LastAlert) -> None:
+        times = {"time": state.time, "since": state.since, "checked": state.checked}
+        value = {
+            "codes": state.codes,
+            "sent_elsewhere": state.is_sent_elsewhere,
+            "problems": [{name: getattr(one, name) for name in _OF_ALL_RELEASES} for one in state.present.problems],
+            "details": [
+                {"remedy": encode_advice(one.remedy), "suspected": one.suspected} for one in state.present.problems
+            ],
+            **{name: time.isoformat() for name, time in times.items() if time is not None},
+        }
+        rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
+
+
+def _is_left_to_others(state: LastAlert, topic: Topic, receiver: Receiver, now: datetime) -> bool:
+    if receiver.service in (Service.ALERTMANAGER, Service.HEALTHCHECKS):
+        return False  # they keep a state, and group the messages themselves
+    is_recent = state.since is not None and abs(now - state.since) < topic.left_to_others
+    return state.is_sent_elsewhere and is_recent and not state.codes
+
+
+def read_alert(file: Path) -> LastAlert:
+    """The state in `file`; empty if there is none, or if the file is damaged: one message too many does no harm."""
+    try:
+        stored = json.loads(file.read_bytes())
+        codes = tuple(map(str, stored["codes"]))
+        problems = [Problem(**fields) for fields in stored["problems"]] if "problems" in stored else _released(stored)
+        if "details" in stored:
+            problems = [
+                replace(problem, remedy=decode_advice(details["remedy"]), suspected=details["suspected"])
+                for problem, details in zip(problems, stored["details"], strict=True)
+            ]
+        time, since, checked = (
+            datetime.fromisoformat(stored[name]) if name in stored else None for name in ("time", "since", "checked")
+        )
+        return LastAlert(
+            codes=codes,
+            time=time,
+            present=Trouble.of(problems),
+            since=since,
+            checked=checked,
+            is_sent_elsewhere=bool(stored.get("sent_elsewhere")),
+        )
+    except (OSError, ValueError, TypeError, KeyError, AttributeError):
+        return LastAlert()
+
+
+def _released(stored: Mapping[str, Any]) -> Iterator[Problem]:
+    """The problems in a file of backstay 0.4.0 or older, which has only their keys and finished texts."""
+    for key in stored.get("present", stored["codes"]):
+        copy, _, code = key.rpartition(" ")
+        yield Problem(copy=copy, code=code, evidence=f"an earlier run has reported `{code}`")

@@ -1,0 +1,359 @@
+"""Stores the last runs of this host for each cluster. From these, `scheduler` computes which copies are due.
+
+    STATE/clusters/<cluster>/runs-0000000000000042      JSON: the last runs of each copy, and when its backups were last verified
+    STATE/clusters/<cluster>/requested                  exists if the next run of the agent has to make backups, due or not
+    STATE/clusters/<cluster>/attempt-<role>             when the present work began; a killed run leaves it behind
+    STATE/clusters/<cluster>/lock                       locked while a run makes backups
+    STATE/clusters/<cluster>/lock-maintainer            locked while a maintainer works, which may take hours and delays no backup
+
+A new file is written completely before the older ones are removed. The agent and the maintainer both write these files,
+and keep each other's changes. If no file can be read, the run asks the places for their newest backup instead.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import hashlib
+import itertools
+import json
+import os
+from collections.abc import Iterator, Mapping
+from dataclasses import field, fields, replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, TypeVar
+
+from backstay import errors
+from backstay.backups.create.host_state import lock_file
+from backstay.durable import Disk, rewrite, translated, write_durable
+from backstay.errors.suggest import advice
+from backstay.policy.schedule import RECENT_RUNS, Run
+from backstay.runtime.quick_dataclass import dataclass
+
+_FORMAT = 1
+_PREFIX = "runs-"
+_REQUEST = "requested"
+_LARGEST = 1 << 20
+_FAILURES = 12
+Memory = TypeVar("Memory", "CopyMemory", "RunMemory")
+_UNREADABLE = (OSError, ValueError, TypeError, KeyError, AttributeError, RecursionError)
+
+
+@dataclass(frozen=True, slots=True)
+class CopyMemory:
+    """The memory of one copy.
+
+    `problem` is the code of the last failure, empty after a success. `checked` is when points were last verified. `seen` is the
+    latest time of any point, even if it was in the future. The other fields are as in `CheckResult`.
+    """
+
+    runs: tuple[Run, ...] = ()
+    problem: str = ""
+    checked: datetime | None = None
+    levels: Mapping[str, datetime] = field(default_factory=dict)
+    waiting_since: datetime | None = None
+    rebuilt_seconds: float | None = None
+    seen: datetime | None = None
+    points: int | None = None
+    disputed: int = 0
+    own: datetime | None = None
+    """When this host last made a point itself."""
+    location: str = ""
+    """Where the copy is. Empty in files of earlier releases."""
+    left_out: tuple[tuple[str, str], ...] = ()
+    """The companions that the last backup of this host lacks, each with the reason."""
+    has_failed_drill: bool = False
+    """Whether the last drill of this host has failed."""
+
+    @property
+    def last_good(self) -> Run | None:
+        """The newest successful run."""
+        return max((run for run in self.runs if run.good), key=lambda run: run.started, default=None)
+
+    @property
+    def is_elsewhere(self) -> bool:
+        """Whether another host made the newest point."""
+        return self.last_good is not None and (self.own is None or self.last_good.started > self.own)
+
+    @property
+    def failures(self) -> int:
+        """How many runs have failed since the last success."""
+        last = self.last_good
+        return sum(not run.good and (last is None or run.started > last.started) for run in self.runs)
+
+    def with_point_of_other_host(self, newest: datetime) -> CopyMemory:
+        """Add a point that another host has made."""
+        return self.after(Run(newest, newest, good=True), "")
+
+    def until(self, now: datetime) -> CopyMemory:
+        """Forget the runs after `now`, which were dated by a clock that was ahead.
+
+        Otherwise they would count as the newest ones later, and delay backups.
+        """
+        return replace(self, runs=tuple(run for run in self.runs if run.started <= now))
+
+    def after(self, run: Run, problem: str) -> CopyMemory:
+        """Add a run. Only the runs that the schedule needs are kept."""
+        runs = [*self.until(run.started).runs, replace(run, problem=problem)]
+        good = sorted((earlier for earlier in runs if earlier.good), key=lambda earlier: earlier.started)[-RECENT_RUNS:]
+        failed = [earlier for earlier in runs if not earlier.good][-_FAILURES:]
+        seen = max(filter(None, (self.seen, *(earlier.started for earlier in self.runs), run.started)))
+        return replace(self, runs=(*good, *failed), problem=problem, seen=seen)
+
+
+@dataclass(frozen=True, slots=True)
+class RunMemory:
+    """The memory of one cluster. `copies` has the memory of each copy by name. `maintained` is when a maintainer last succeeded."""
+
+    copies: Mapping[str, CopyMemory] = field(default_factory=dict)
+    maintained: datetime | None = None
+    source_problem: str = ""
+
+    def of(self, name: str) -> CopyMemory:
+        """The memory of the copy `name`; empty if there is none."""
+        return self.copies.get(name, CopyMemory())
+
+    def with_copy(self, name: str, copy: CopyMemory) -> RunMemory:
+        """Replace the memory of one copy."""
+        return replace(self, copies={**self.copies, name: copy})
+
+    def at(self, locations: Mapping[str, str]) -> RunMemory:
+        """Forget the copies that are at another location now: a new place has no backups yet."""
+        copies = dict(self.copies)
+        for name, location in locations.items():
+            copy = self.of(name)
+            copies[name] = replace(copy if copy.location in ("", location) else CopyMemory(), location=location)
+        return replace(self, copies=copies)
+
+    def merged_into(self, before: RunMemory, now: RunMemory) -> RunMemory:
+        """Apply the changes between `before` and this memory to `now`, which another run has stored meanwhile."""
+        copies = {name: _merge_copy(copy, before.of(name), now.of(name)) for name, copy in self.copies.items()}
+        return replace(_merge_fields(self, before, now), copies={**now.copies, **copies})
+
+
+def _merge_copy(copy: CopyMemory, before: CopyMemory, now: CopyMemory) -> CopyMemory:
+    levels = {level: time for level, time in copy.levels.items() if before.levels.get(level) != time}
+    return replace(_merge_fields(copy, before, now), levels={**now.levels, **levels})
+
+
+def _merge_fields(new: Memory, before: Memory, now: Memory) -> Memory:
+    """`now`, with the values of `new` in all fields in which `new` differs from `before`."""
+    names = (attribute.name for attribute in fields(new))
+    return replace(now, **{name: getattr(new, name) for name in names if getattr(new, name) != getattr(before, name)})
+
+
+class RunJournal:
+    """The memory of one cluster on disk. `places` are the present locations of its copies by name."""
+
+    def __init__(self, state: Path, cluster: str, disk: Disk, locations: Mapping[str, str] | None = None) -> None:
+        self._places = locations or {}
+        self._directory = state / "clusters" / cluster
+        self._disk = disk
+
+    @contextlib.contextmanager
+    def lock(self, *, is_maintainer: bool = False, waits: bool = False) -> Iterator[None]:
+        """Hold the lock.
+
+        Raises `RUN_AT_WORK` if another run holds it, unless this one `waits`. If the disk is full or read-only, the block runs
+        without a lock.
+        """
+        descriptor = self._lock("lock-maintainer" if is_maintainer else "lock", waits=waits)
+        try:
+            yield
+        finally:
+            if descriptor is not None:
+                os.close(descriptor)
+
+    @contextlib.contextmanager
+    def lock_service(self, configuration: Path, *, is_maintainer: bool = False) -> Iterator[None]:
+        """Hold the lock of a command that makes all backups of `configuration` from now on.
+
+        Raises `RUN_AT_WORK` if another one does that. Another configuration may have other places for the same cluster.
+        """
+        own = hashlib.sha256(os.fsencode(configuration.resolve())).hexdigest()[:16]
+        try:
+            descriptor = self._lock(f"lock-staying{'-maintainer' if is_maintainer else ''}-{own}", waits=False)
+        except errors.BackstayError as problem:
+            problem.next_step = advice(
+                "leave the other command running; in cron or a timer, write `backstay run --once`"
+            )
+            raise
+        try:
+            yield
+        finally:
+            if descriptor is not None:
+                os.close(descriptor)
+
+    def _lock(self, name: str, *, waits: bool) -> int | None:
+        with contextlib.suppress(OSError):
+            self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        return lock_file(self._directory / name, waits=waits)
+
+    @property
+    def is_running(self) -> bool:
+        """Whether a run is making backups now. The answer comes from Linux's list of locks: a test lock could turn a run away."""
+        try:
+            file = (self._directory / "lock").stat()
+            locks = Path("/proc/locks").read_text()
+        except OSError:
+            return False
+        return f" {os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino} " in locks
+
+    def request(self) -> None:
+        """Let the next run of the agent make backups, even if none is due. Raises the errors of writing.
+
+        Waits for an active run, which would remove the request at its end without having read it.
+        """
+        with translated(self._directory):
+            self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        with self.lock(waits=True):
+            rewrite(self._disk, self._directory / _REQUEST, b"", mode=0o600)  # an earlier request may still be there
+
+    @property
+    def is_requested(self) -> bool:
+        """Whether `request` was called since the last `clear_request`."""
+        return (self._directory / _REQUEST).exists()
+
+    def clear_request(self) -> None:
+        """Forget the request, because a run has made the backups or reported why it could not."""
+        with contextlib.suppress(OSError):
+            (self._directory / _REQUEST).unlink()
+
+    def begin_attempt(self, role: str, now: datetime) -> None:
+        """Record that work begins. Call this with the lock."""
+        with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the backup
+            rewrite(self._disk, self._directory / f"attempt-{role}", now.isoformat().encode(), mode=0o600)
+
+    def end_attempt(self, role: str) -> None:
+        """Record that the work has ended, and that its result is reported."""
+        with contextlib.suppress(OSError):
+            (self._directory / f"attempt-{role}").unlink()
+
+    def unfinished_attempt(self, role: str) -> datetime | None:
+        """When an attempt began that has not ended. For the holder of the lock, that is a run which was killed."""
+        try:
+            return _time((self._directory / f"attempt-{role}").read_text())
+        except (OSError, ValueError):
+            return None
+
+    def load(self) -> RunMemory:
+        """Read the memory; empty if there is no readable file."""
+        for path in reversed(self._files()):
+            with contextlib.suppress(*_UNREADABLE), path.open("rb") as file:
+                return decode(file.read(_LARGEST)).at(self._places)
+        return RunMemory().at(self._places)
+
+    def save(self, memory: RunMemory, before: RunMemory | None = None) -> RunMemory:
+        """Store `memory`, which was made from `before`. Changes that another run has stored since then are kept.
+
+        Returns the stored memory. Raises the errors of writing.
+        """
+        with translated(self._directory):
+            self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+            descriptor = os.open(self._directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            with contextlib.suppress(OSError):  # a file system without locks
+                fcntl.flock(descriptor, fcntl.LOCK_EX)
+            if before is not None:
+                memory = memory.merged_into(before, self.load())
+            self._write(memory)
+        finally:
+            os.close(descriptor)
+        return memory
+
+    def _write(self, memory: RunMemory) -> None:
+        files = self._files()
+        number = int(files[-1].name.removeprefix(_PREFIX)) + 1 if files else 1
+        write_durable(self._disk, self._directory / f"{_PREFIX}{number:016d}", encode(memory))
+        with translated(self._directory):
+            for old in files:
+                old.unlink(missing_ok=True)
+
+    def _files(self) -> list[Path]:
+        names = (path for path in self._directory.glob(f"{_PREFIX}*") if path.name.removeprefix(_PREFIX).isdecimal())
+        return sorted(names)
+
+
+def encode(memory: RunMemory) -> bytes:
+    """Encode the memory for its file."""
+    value = {
+        "format": _FORMAT,
+        "maintained": _text(memory.maintained),
+        "source_problem": memory.source_problem,
+        "copies": {
+            name: {
+                "runs": [[_text(run.started), _text(run.ended), run.good] for run in copy.runs],
+                "run_problems": [run.problem for run in copy.runs],
+                "problem": copy.problem,
+                "cared": _text(copy.checked),
+                "levels": {level: _text(time) for level, time in copy.levels.items()},
+                "waiting_since": _text(copy.waiting_since),
+                "rebuilt_seconds": copy.rebuilt_seconds,
+                "seen": _text(copy.seen),
+                "points": copy.points,
+                "disputed": copy.disputed,
+                "own": _text(copy.own),
+                "location": copy.location,
+                "left_out": copy.left_out,
+                "failed_drill": copy.has_failed_drill,
+            }
+            for name, copy in memory.copies.items()
+        },
+    }
+    return json.dumps(value, indent=1).encode() + b"\n"
+
+
+def decode(data: bytes) -> RunMemory:
+    """Decode the bytes that `encode` wrote.
+
+    Raises `ValueError`, `TypeError`, `KeyError` or `AttributeError` for anything else.
+    """
+    value = json.loads(data)
+    if value["format"] != _FORMAT:
+        raise ValueError("another release of backstay wrote the file")
+    return RunMemory(
+        copies={name: _copy(copy) for name, copy in value["copies"].items()},
+        maintained=_time(value["maintained"]),
+        source_problem=str(value["source_problem"]),
+    )
+
+
+def _copy(value: Mapping[str, Any]) -> CopyMemory:
+    runs = [(_time(started), _time(ended), bool(good)) for started, ended, good in value["runs"]]
+    levels = {str(level): _time(time) for level, time in value["levels"].items()}
+    seconds = value["rebuilt_seconds"]
+    points = value.get("points")  # earlier releases did not store it
+    problems = itertools.chain(map(str, value.get("run_problems", ())), itertools.repeat(""))
+    return CopyMemory(
+        runs=tuple(
+            Run(started=started, ended=ended, good=good, problem=problem)
+            for (started, ended, good), problem in zip(runs, problems, strict=False)
+            if started and ended
+        ),
+        problem=str(value["problem"]),
+        checked=_time(value["cared"]),
+        levels={level: time for level, time in levels.items() if time is not None},
+        waiting_since=_time(value["waiting_since"]),
+        rebuilt_seconds=None if seconds is None else float(seconds),
+        seen=_time(value["seen"]),
+        points=None if points is None else int(points),
+        disputed=int(value.get("disputed", 0)),
+        own=_time(value.get("own")),
+        location=str(value.get("location", "")),
+        left_out=tuple((str(path), str(why)) for path, why in value.get("left_out", ())),
+        has_failed_drill=bool(value.get("failed_drill")),
+    )
+
+
+def _text(time: datetime | None) -> str | None:
+    return None if time is None else time.astimezone(UTC).isoformat()
+
+
+def _time(value: object) -> datetime | None:
+    if value is None:
+        return None
+    time = datetime.fromisoformat(str(value))
+    if time.tzinfo is None:
+        raise ValueError("a time has no time zone")
+    return time.astimezone(UTC)

@@ -1,0 +1,99 @@
+"""The last verdict that `run` has reached on this host. A run without work exports its troubles, and asks no storage.
+
+STATE/clusters/<cluster>/verdict      JSON of a `LastVerdict`
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from datetime import datetime
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent.objectives import RECHECK_TROUBLE, Promised, report_lifetime
+from backstay.backups.agent.status import ClusterStatus
+from backstay.durable import Disk, rewrite
+from backstay.repository.document_fields import Fields, time_text
+from backstay.repository.record.entries import OK, Entry, Kind, Promise, RecordedTrouble, decode_entry, encode_entry
+from backstay.runtime.quick_dataclass import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LastVerdict:
+    """`troubles` has the repository and the code of each. `recorded` is the last verdict that went into the record."""
+
+    time: datetime
+    basis: str
+    """A digest of the configuration and of the host's own problems at that time."""
+    troubles: tuple[tuple[str, str], ...]
+    recorded: Entry
+
+
+def is_outdated(last: LastVerdict | None, basis: str, promised: Promised, now: datetime) -> bool:
+    """Whether a run without work has to ask the repositories."""
+    if last is None or last.basis != basis or last.time > now:
+        return True
+    return now - last.time >= (min(RECHECK_TROUBLE, promised.check_every) if last.troubles else promised.check_every)
+
+
+def entry_of(status: ClusterStatus, promise: Promise) -> Entry:
+    """The verdict for the record. It leaves out what other hosts have recorded, which would otherwise echo for ever."""
+    troubles = []
+    for finding in status.troubles:
+        cause = status.causes.get(finding)
+        if cause is None or not cause.host:
+            repository = status.repository_of(finding)
+            troubles.append(
+                RecordedTrouble(code=finding.code, repository=repository, cause=cause.code if cause else "")
+            )
+    return Entry(
+        kind=Kind.VERDICT,
+        time=status.now,
+        result=troubles[0].code if troubles else OK,
+        promise=promise,
+        troubles=tuple(dict.fromkeys(troubles)),
+    )
+
+
+def is_news(entry: Entry, recorded: Entry) -> bool:
+    """Whether `entry` belongs in the record: something has changed, or other hosts would soon stop believing `recorded`."""
+    assert entry.promise is not None
+    if (entry.promise, set(entry.troubles)) != (recorded.promise, set(recorded.troubles)):
+        return True
+    lifetime = report_lifetime(entry.promise.rpo)
+    if any(trouble.cause for trouble in entry.troubles):
+        return abs(entry.time - recorded.time) >= (lifetime - 2 * RECHECK_TROUBLE) / 2
+    return entry.time.date() != recorded.time.date()
+
+
+def read_last_verdict(state: Path, cluster: str) -> LastVerdict | None:
+    """None if there is none, or if its file is damaged."""
+    file = _file(state, cluster)
+    try:
+        stored = json.loads(file.read_bytes())
+        fields = Fields(stored, str(file))
+        return LastVerdict(
+            time=fields.time("time"),
+            basis=fields.text("basis"),
+            troubles=tuple((str(repository), str(code)) for repository, code in fields.list("troubles")),
+            recorded=decode_entry(fields.object("recorded")),
+        )
+    except (OSError, ValueError, TypeError, errors.BackstayError):
+        return None
+
+
+def store_last_verdict(state: Path, cluster: str, last: LastVerdict, disk: Disk) -> None:
+    """Replace the file. If that fails, the next run asks the repositories again."""
+    value = {
+        "time": time_text(last.time),
+        "basis": last.basis,
+        "troubles": last.troubles,
+        "recorded": encode_entry(last.recorded),
+    }
+    with contextlib.suppress(errors.BackstayError):
+        rewrite(disk, _file(state, cluster), json.dumps(value).encode(), mode=0o600)
+
+
+def _file(state: Path, cluster: str) -> Path:
+    return state / "clusters" / cluster / "verdict"

@@ -1,0 +1,126 @@
+"""Maintains the copies of a cluster, with an identity: verifies backups to higher levels, merges objects, deletes old backups.
+
+A failure at one copy does not stop the others. The report lists all failures, and a run succeeds only if every copy succeeds.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import Protocol
+
+from backstay import errors
+from backstay.backups.agent.destination import MaintenanceResult, OpenMaintainableCopy, with_vanished_finding
+from backstay.backups.agent.journal import CopyMemory, RunMemory
+from backstay.backups.agent.objectives import Promised
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Severity, worst
+from backstay.runtime.clock import Clock
+from backstay.runtime.workers import unexpected
+from backstay.telemetry.log import describe_failure
+
+_log = logging.getLogger(__name__)
+_SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
+
+
+class MaintainedCopy(Protocol):
+    """A copy that a maintainer can open."""
+
+    @property
+    def name(self) -> str:
+        """The name of the copy in the configuration."""
+        ...
+
+    def open_for_maintenance(self) -> AbstractContextManager[OpenMaintainableCopy]:
+        """Open the place, with the identities of this host."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class MaintenanceOutcome:
+    """The result or the error of one copy."""
+
+    name: str
+    result: MaintenanceResult | None = None
+    failure: errors.BackstayError | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class MaintenanceReport:
+    """The results of one run of the maintainer, for all copies."""
+
+    cluster: str
+    started: datetime
+    seconds: float
+    outcomes: tuple[MaintenanceOutcome, ...]
+    memory: RunMemory
+
+    @property
+    def exit_status(self) -> ExitStatus:
+        """The status of the worst failure or finding."""
+        failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
+        statuses = [failure.kind.exit_status for failure in failures]
+        findings = [finding for outcome in self.outcomes if outcome.result for finding in outcome.result.findings]
+        severity = worst(findings)
+        if severity is Severity.ERROR:
+            statuses.append(ExitStatus.VERIFICATION_FAILED)
+        for status in _SEVERE:
+            if status in statuses:
+                return status
+        if failures and len(failures) == len(self.outcomes):
+            return failures[0].kind.exit_status
+        return ExitStatus.WARNINGS if statuses or severity is Severity.WARNING else ExitStatus.OK
+
+
+def maintain(
+    promised: Promised, copies: Sequence[MaintainedCopy], memory: RunMemory, *, clock: Clock
+) -> MaintenanceReport:
+    """Maintain every copy."""
+    now = clock.now()
+    began = clock.monotonic()
+    outcomes: list[MaintenanceOutcome] = []
+    for copy in copies:
+        try:
+            with copy.open_for_maintenance() as opened:
+                rebuild = wants_rebuild(promised, memory.of(copy.name), now)
+                result = opened.maintain(now, rebuild=rebuild, within=promised.verified_within)
+                check = with_vanished_finding(result.check, memory.of(copy.name).points)
+                findings = tuple(dict.fromkeys((*result.findings, *check.findings)))
+                result = replace(result, check=check, findings=findings)
+        except Exception as defect:
+            _log.info("the maintenance of %s failed: %s", copy.name, describe_failure(defect))
+            problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
+            outcomes.append(MaintenanceOutcome(copy.name, failure=problem))
+            continue
+        outcomes.append(MaintenanceOutcome(copy.name, result))
+        memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), result))
+    if all(outcome.failure is None for outcome in outcomes):
+        memory = replace(memory, maintained=now)
+    return MaintenanceReport(
+        cluster=promised.cluster,
+        started=now,
+        seconds=clock.monotonic() - began,
+        outcomes=tuple(outcomes),
+        memory=memory,
+    )
+
+
+def wants_rebuild(promised: Promised, memory: CopyMemory, now: datetime) -> bool:
+    """Whether it is time to rebuild the newest point of a copy."""
+    last = max((memory.levels[level] for level in ("rebuilt", "drilled") if level in memory.levels), default=None)
+    return last is None or last > now or now - last >= promised.rebuild_every - timedelta(minutes=1)
+
+
+def _updated_memory(memory: CopyMemory, result: MaintenanceResult) -> CopyMemory:
+    check = result.check
+    return replace(
+        memory,
+        levels={**memory.levels, **check.levels},
+        waiting_since=check.waiting_since if check.waiting_since is not None else memory.waiting_since,
+        rebuilt_seconds=check.rebuilt_seconds if check.rebuilt_seconds is not None else memory.rebuilt_seconds,
+        points=check.points,
+        disputed=check.disputed,
+    )

@@ -1,0 +1,261 @@
+"""A copy as plain files, as `snapshot rotate` writes them: dated, compressed and encrypted, with a `.json` beside each.
+
+They can be restored with age, zstd and etcdutl alone. Backups are deleted after the time that the tier promises, but never the last
+good one. Several clusters may share a place; the `.json` names the cluster of each backup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.backups.agent.destination import POINTS_VANISHED, CheckResult, CopyState, MaintenanceResult, Stored
+from backstay.backups.agent.plain_state import INTACT, plain_state
+from backstay.backups.create.continuity import CountsSince
+from backstay.backups.plain.breaks import (
+    SavedState,
+    break_findings,
+    compare_renamed,
+    gap_findings,
+    released_files,
+    revert_findings,
+    store_compared,
+    stored_counts,
+)
+from backstay.backups.plain.cleanup import clean
+from backstay.backups.plain.compress_encrypt import Sealing
+from backstay.backups.plain.destination import Destination, examine, flaw_of_bytes, origin_at
+from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, record_name
+from backstay.backups.plain.origin import Origin
+from backstay.backups.plain.upload import pack
+from backstay.backups.retention.sweep import DELETION_REFUSED
+from backstay.durable import Disk
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.history.breaks import with_evidence
+from backstay.history.key_loss import KeyCount
+from backstay.history.last_backups import LastBackup, LastBackups
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.policy.plain_retention import Retention, Whose
+from backstay.policy.retention.policy import Policy
+from backstay.policy.three_two_one import CopyStorage
+from backstay.snapshot.members import members_of
+from backstay.snapshot.opened import open_file
+from backstay.telemetry import SilentProgress
+
+if TYPE_CHECKING:  # only a run that reads a running cluster loads it
+    from backstay.backups.create.live_snapshot import ReadCluster
+
+_LOOKED_AT = 100
+"""How many records are read at most to find a recent backup of another host."""
+
+PLAIN_COPY_BAD = declare(
+    "plain-copy-bad",
+    Severity.ERROR,
+    "A backup file is damaged: its size or SHA-256 differs from the values in the .json file beside it.",
+    "restore another backup instead; find out what changed the file, then delete the file yourself",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class PlainCopy:
+    """A configured copy. `opened` opens its place; `cluster` is the name of the cluster in `backstay.toml`.
+
+    Files stay for the time `keep`, unless the tier has rules or counts: then `policy` decides.
+    """
+
+    name: str
+    place: CopyStorage
+    keep: timedelta
+    sealing: Callable[[], Sealing]
+    """Reads the recipients. A missing one must fail only this copy."""
+    within: timedelta
+    opened: Callable[[], AbstractContextManager[Destination]]
+    disk: Disk
+    cluster: str
+    policy: Policy | None = None
+    state_directory: Path | None = None
+    max_key_loss: float = MAX_KEY_LOSS
+    counts_elsewhere: CountsSince = lambda _: ()
+    """The counts of keys in the other copies of the cluster."""
+    configured: Collection[str] | None = None
+    """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
+
+    @property
+    def retention(self) -> Retention:
+        """Which files stay."""
+        policy = self.policy
+        return (
+            Retention(self.keep)
+            if policy is None
+            else Retention(policy.all_within, policy.minimum_points, policy=policy)
+        )
+
+    @contextmanager
+    def open(self) -> Iterator[OpenPlainCopy]:
+        """Open the place. Raises the errors of the storage."""
+        with self.opened() as destination:
+            yield OpenPlainCopy(self, destination)
+
+    open_for_maintenance = open
+
+
+class OpenPlainCopy:
+    """An open place with plain files."""
+
+    def __init__(self, copy: PlainCopy, destination: Destination) -> None:
+        self._copy = copy
+        self._destination = destination
+        self._names = [blob.name for blob in destination.store.list(PREFIX)]
+        self._cluster = Origin(name=copy.cluster)
+        self._arrived = ""
+
+    def newest(self, now: datetime) -> datetime | None:
+        """The time of the newest backup.
+
+        Backups that may belong to another cluster do not count; otherwise, this cluster might get no backup. After a break, the
+        newest one may have another history.
+        """
+        if self.breaks():
+            return None
+        if own := self._remembered():
+            self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
+        return next((saved for _, saved, whose in self._recorded_backups(now, _LOOKED_AT) if whose is Whose.OWN), None)
+
+    def store(self, source: ReadCluster, taken: datetime) -> Stored:
+        copy = self._copy
+        vanished = self._vanished_finding()
+        parcel = pack(
+            source.saved,
+            source.scratch / f"sealed-{copy.name}",
+            free_time(taken, self._names),
+            copy.sealing(),
+            disk=copy.disk,
+            progress=SilentProgress(),
+            cluster_name=copy.cluster,
+        )
+        self._cluster = parcel.cluster
+        with open_file(source.path) as store:
+            saved = SavedState(
+                fingerprint=source.computing.fingerprint(store),
+                members=members_of(store),
+                state_directory=copy.state_directory,
+                max_key_loss=copy.max_key_loss,
+                endpoint=source.saved.endpoint,
+                counts_elsewhere=copy.counts_elsewhere,
+            )
+        broken, uncompared = store_compared(
+            self._destination, parcel, saved, now=taken, retention=copy.retention, disk=copy.disk
+        )
+        self._arrived = parcel.record.file
+        if uncompared is not None:
+            raise uncompared
+        for former in self._under_former_names():
+            compare_renamed(self._destination, former, saved)
+        gaps = gap_findings(examine(self._destination, self._cluster), copy.name, self._cluster, self._remembered())
+        findings = (*with_evidence(self.breaks(), broken), *gaps, *vanished)
+        return Stored(parcel.record.file, parcel.record.size, findings=findings, needs_check=bool(vanished))
+
+    def _vanished_finding(self) -> tuple[Finding, ...]:
+        """Plain files need no set-up, so they would silently go into the empty directory below a disk that is not mounted."""
+        copy = self._copy
+        if self._names or not self._remembered():
+            return ()
+        remedy = "check whether the disk or share of this directory is mounted"
+        return (POINTS_VANISHED.at(copy.name, "all earlier backups are gone", remedy=remedy),)
+
+    def breaks(self) -> tuple[Finding, ...]:
+        """The breaks about which nobody has decided."""
+        copy = self._copy
+        findings = [*self._former_breaks(), *break_findings(self._destination, copy.name, self._cluster)]
+        if (host := self._last_backups()) is not None:
+            findings += revert_findings(self._destination, copy.name, host)
+        return tuple(findings)
+
+    def released(self) -> Collection[str]:
+        """The names of the backups that a person has given up."""
+        return released_files(self._destination, self._cluster)
+
+    def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
+        """Read some backups back and compare their SHA-256, and delete old backups."""
+        check = self._read_back(now, last)
+        cleanup = clean(self._destination, now, self._copy.retention, self._cluster, arrived=self._arrived)
+        if isinstance(cleanup.failure, errors.StorageDenied):
+            refused = DELETION_REFUSED.at(self._copy.name, f"expired backups could not be deleted: {cleanup.failure}")
+            check = replace(check, findings=(*check.findings, refused))
+        elif cleanup.failure is not None:
+            raise cleanup.failure
+        return replace(check, removed=len(cleanup.removed))
+
+    def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
+        """Read some backups back. Nothing more is verified, because maintenance does not decrypt plain files."""
+        return MaintenanceResult(check=self._read_back(now, None), merged=0, swept=0, freed_bytes=0)
+
+    def state(self, now: datetime) -> CopyState:
+        holdings = examine(self._destination, self._cluster)
+        state = plain_state(self._destination, holdings, self._copy.name, self._cluster, self._last_backups(), now)
+        return replace(state, breaks=(*self._former_breaks(), *state.breaks))
+
+    def key_counts(self, since: datetime) -> list[KeyCount]:
+        """The counts of keys in the backups after `since`."""
+        return list(stored_counts(self._destination, self._cluster, since))
+
+    def _last_backups(self) -> LastBackups | None:
+        copy = self._copy
+        if copy.state_directory is None:
+            return None
+        return LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk)
+
+    def _under_former_names(self) -> list[LastBackup]:
+        host, configured = self._last_backups(), self._copy.configured
+        return [] if host is None or configured is None else host.under_former_names(configured)
+
+    def _former_breaks(self) -> list[Finding]:
+        origins = (Origin(name=last.cluster) for last in self._under_former_names())
+        return [found for origin in origins for found in break_findings(self._destination, self._copy.name, origin)]
+
+    def _remembered(self) -> list[LastBackup]:
+        return host.read() if (host := self._last_backups()) is not None else []
+
+    def _recorded_backups(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
+        """The backups with a record, newest first, and whether they belong to this cluster. Backups from the future come last."""
+        stored = set(self._names)
+        parsed = [
+            plain_name for plain_name in map(parse_name, stored) if plain_name is not None and not plain_name.is_record
+        ]
+        found = [
+            (plain_name.backup, plain_name.saved) for plain_name in parsed if record_name(plain_name.backup) in stored
+        ]
+        for name, saved in sorted(found, key=lambda backup: (backup[1] <= now, *reversed(backup)), reverse=True)[
+            :at_most
+        ]:
+            yield name, saved, self._cluster.whose(origin_at(self._destination, name))
+
+    def _read_back(self, now: datetime, last: datetime | None) -> CheckResult:
+        every = examine(self._destination, self._cluster).backups
+        held = {backup.file.name: backup for backup in every if backup.file.whose is not Whose.ANOTHER}
+        half = self._copy.within / 2
+        since = last if last is not None and last <= now else now - min(timedelta(days=1), half)
+        # The time of the last reading is not stored. So a backup is read again each time its age has grown by half of
+        # the promised time.
+        chosen = [
+            backup
+            for backup in held.values()
+            if backup.record is not None
+            and (now - backup.file.saved) // half > max((since - backup.file.saved) // half, 0)
+        ]
+        # A backup without a record is still arriving, or another program made it.
+        flaws = {name: backup.flaw for name, backup in held.items() if backup.flaw and backup.has_record}
+        for backup in chosen:
+            assert backup.record is not None
+            if flaw := flaw_of_bytes(self._destination.store, backup.record):
+                flaws[backup.file.name] = flaw
+        # Another agent may have removed a backup meanwhile; that is not damage.
+        stored = {blob.name for blob in self._destination.store.list(PREFIX)} if flaws else frozenset()
+        found = [PLAIN_COPY_BAD.at(name, flaw) for name, flaw in flaws.items() if {name, record_name(name)} <= stored]
+        levels = {INTACT: now} if chosen and not found else {}
+        return CheckResult(len(chosen), findings=tuple(found), levels=levels)

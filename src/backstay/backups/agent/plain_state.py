@@ -1,0 +1,42 @@
+"""Computes the state of a place with plain files for `status`: its newest backup, and what is wrong with its backups."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from backstay.backups.agent.destination import CopyState, Verified
+from backstay.backups.agent.repository_state import is_in_future
+from backstay.backups.plain.breaks import break_findings, gap_findings, revert_findings
+from backstay.backups.plain.destination import Destination, Holdings, uncompared_files
+from backstay.backups.plain.origin import Origin
+from backstay.history.last_backups import LastBackups
+from backstay.policy.plain_retention import Whose
+
+INTACT = "intact"
+ENGINE = "backstay, by the SHA-256 in its .json"
+
+
+def plain_state(
+    destination: Destination, holdings: Holdings, name: str, cluster: Origin, host: LastBackups | None, now: datetime
+) -> CopyState:
+    """The state of the backups of `cluster` among the `holdings` of the place `name`. Raises the errors of the storage."""
+    recorded = [backup for backup in holdings.backups if backup.has_record]
+    # Earlier releases did not record the cluster.
+    own = [one.file for one in recorded if cluster.whose(one.origin) is Whose.OWN] or [
+        one.file for one in recorded if cluster.whose(one.origin) is Whose.UNKNOWN
+    ]
+    dated = [file for file in own if file.good and not is_in_future(file.saved, now)]
+    newest = max(dated, key=lambda file: (file.saved, file.name), default=None)
+    waiting = uncompared_files(holdings.backups, holdings.released)
+    breaks = break_findings(destination, name, cluster)
+    return CopyState(
+        point=newest.name if newest else "",
+        newest=newest.saved if newest else None,
+        # Each backup is read back when it is made, so the time in its name is that of a verification.
+        verified=Verified(point=newest.name, level=INTACT, time=newest.saved, engine=ENGINE) if newest else None,
+        rebuilt=None,
+        damaged=tuple(file.name for file in own if not file.good and (newest is None or file.saved > newest.saved)),
+        future=tuple((file.name, file.saved) for file in own if file.name in waiting and is_in_future(file.saved, now)),
+        breaks=(*breaks, *(revert_findings(destination, name, host) if host is not None else ())),
+        gaps=gap_findings(holdings, name, cluster, host.read() if host is not None else ()),
+    )

@@ -1,0 +1,404 @@
+"""Compares what was promised to a cluster with what its record says has happened, in a period. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from enum import Enum
+from itertools import groupby
+
+from backstay.backups.agent import status as verdict
+from backstay.backups.agent.gaps import Promises, Span, find_spans, spans_until
+from backstay.backups.agent.status import ClusterStatus
+from backstay.errors.findings import Finding, Severity, catalogue
+from backstay.errors.suggest import advice
+from backstay.repository.record.entries import OK, WRITTEN_OFF, Entry, Kind, Promise
+from backstay.repository.record.segments import Record
+from backstay.repository.retention.break_holds import HISTORY_BREAK
+from backstay.runtime.quick_dataclass import dataclass
+
+_ONE_EVENT = timedelta(hours=1)
+"""Each repository and each host records the same break or recovery, within this time."""
+_SAME_RUN = timedelta(hours=1)
+"""A new repository gets its first backup and its promise in one run, in either order."""
+_WITH_OWN_EVENT = frozenset(
+    kind.code
+    for kind in (
+        HISTORY_BREAK,
+        verdict.ATTEMPT_FAILED,
+        verdict.COPIES_MISSING,
+        verdict.COPY_BEHIND,
+        verdict.COPY_UNREACHABLE,
+        verdict.DRILL_FAILED,
+        verdict.NOTHING_SAVED,
+        verdict.RPO_BREACHED,
+        verdict.RTO_BREACHED,
+        verdict.RUN_KILLED,
+    )
+)
+"""The troubles in recorded verdicts that the other entries already show."""
+
+
+class EventKind(Enum):
+    """What a report lists."""
+
+    GAP = "gap"
+    REPOSITORY_GAP = "repository-gap"
+    UNKNOWN = "unknown"
+    FAILED_BACKUP = "failed-backup"
+    FAILED_DRILL = "failed-drill"
+    SLOW_DRILL = "slow-drill"
+    BREAK = "break"
+    RECOVERY = "recovery"
+    WRITE_OFF = "write-off"
+    TROUBLE = "trouble"
+    NEW_PROMISE = "new-promise"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Event:
+    """Something that an auditor would ask about. `count` is the number of attempts or drills, and `results` are their codes."""
+
+    kind: EventKind
+    begin: datetime
+    end: datetime
+    repositories: tuple[str, ...] = ()
+    hosts: tuple[str, ...] = ()
+    results: tuple[str, ...] = ()
+    count: int = 0
+    seconds: float | None = None
+    promise: Promise | None = None
+    restored_time: datetime | None = None
+    """Of a recovery that has discarded writes, or may have: when the cluster had the restored data."""
+    last_discarded: datetime | None = None
+    """The time of the last write that this recovery has discarded, if it is known."""
+
+    @property
+    def discarded(self) -> timedelta:
+        """The time whose writes a recovery has discarded, at most."""
+        return (self.last_discarded or self.begin) - self.restored_time if self.restored_time else timedelta()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Report:
+    """`status` is the verdict of the present. `entries` are those of the period; each names its repository."""
+
+    status: ClusterStatus
+    since: datetime
+    until: datetime
+    promise: Promise | None
+    """The last promise in the period."""
+    promises: Promises
+    entries: tuple[Entry, ...]
+    events: tuple[Event, ...]
+    lost: Mapping[str, int]
+    """For each repository, how many files of its record are missing or damaged."""
+    has_unknown_copy: bool = False
+    """Whether the record says nothing about one of the promised repositories for a part of the period."""
+    checked: Entry | None = None
+    """The recorded verdict that `status` repeats, if the backups themselves were not read."""
+
+    @property
+    def now(self) -> datetime:
+        """When the report was made."""
+        return self.status.now
+
+    @property
+    def repositories(self) -> list[str]:
+        """The names of the repositories that were read, and of those that were promised in the period."""
+        promised = _promised_names(self.promises, self.since, self.until)
+        read = [copy.name for copy in self.status.copies]
+        is_only_one = len(promised) == 1 and set(promised).isdisjoint(read)  # the user has named it by its location
+        return read if is_only_one else list(dict.fromkeys((*read, *promised)))
+
+    @property
+    def incidents(self) -> tuple[Event, ...]:
+        """The events in which something went wrong."""
+        return tuple(event for event in self.events if event.kind not in (EventKind.UNKNOWN, EventKind.NEW_PROMISE))
+
+    @property
+    def unknown(self) -> timedelta:
+        """The time without a record."""
+        return sum((event.end - event.begin for event in self.of_kind(EventKind.UNKNOWN)), timedelta())
+
+    @property
+    def sort_key(self) -> tuple[object, ...]:
+        """Puts the worst cluster first: by its present troubles, and then by its past."""
+        present = self.status.sort_key if self.status.troubles else ()
+        gaps = len(self.of_kind(EventKind.GAP))
+        return not present, present, -gaps, -len(self.incidents), -self.unknown, self.status.label
+
+    def of_kind(self, *kinds: EventKind) -> list[Event]:
+        """The events of these kinds."""
+        return [event for event in self.events if event.kind in kinds]
+
+    def succeeded(self, kind: Kind) -> list[Entry]:
+        """The entries of this kind that have no error."""
+        return [entry for entry in self.entries if entry.kind is kind and entry.result == OK]
+
+
+def make_report(
+    status: ClusterStatus,
+    records: Mapping[str, Record | None],
+    since: datetime,
+    promise: Promise | None = None,
+    checked: Entry | None = None,
+    until: datetime | None = None,
+) -> Report:
+    """The report on the period from `since` to `until`, or to the present.
+
+    `records` has each repository by its name, with None if it cannot be read. `promise` is that of backstay.toml.
+    """
+    now = status.now
+    end = now if until is None else min(until, now)
+    entries = _entries_of(records)
+    promises = Promises.of(entries, None if promise is None else (now, promise))
+    spans = find_spans(entries, promises.rpos(), since=since, now=now, newest=status.newest)
+    spans = spans_until(spans, promises.rpos(), end)
+    if None in records.values():  # the backups of that time may be in the repository that does not answer
+        spans = [span._replace(is_unknown=True, begin=max(span.begin, since)) for span in spans]
+    gaps = [_span_event(span) for span in spans]
+    of_copies = list(_repository_spans(status, entries, promises, Span(since, end), spans))
+    gaps += [
+        Event(kind=EventKind.REPOSITORY_GAP, begin=span.begin, end=span.end, repositories=(name,))
+        for name, span in of_copies
+        if not span.is_unknown
+    ]
+    own = [entry for entry in entries if since <= entry.time <= end]
+    events = [
+        *_with_failed_backups(gaps, own),
+        *_failed_drills(own, promises),
+        *_breaks_and_recoveries(own),
+        *_write_offs(own),
+        *_troubles(own),
+        *(
+            Event(kind=EventKind.NEW_PROMISE, begin=time, end=time, promise=changed)
+            for time, changed in promises.changes[1:]
+            if since <= time <= end
+        ),
+    ]
+    return Report(
+        status=status,
+        since=since,
+        until=end,
+        promise=(promise if end == now else None) or next(reversed(promises.during(since, end)), None),
+        promises=promises,
+        entries=tuple(own),
+        events=tuple(sorted(events, key=lambda event: event.begin)),
+        lost={name: record.lost for name, record in records.items() if record is not None and record.lost},
+        has_unknown_copy=any(span.is_unknown for _, span in of_copies),
+        checked=checked,
+    )
+
+
+def with_recorded_troubles(status: ClusterStatus, checked: Entry) -> ClusterStatus:
+    """`status`, for which only the newest backups were read, with the troubles of the recorded verdict `checked`."""
+    present = {finding.code for finding in status.findings} | {verdict.RPO_BREACHED.code, verdict.NOTHING_SAVED.code}
+    kinds = catalogue()
+    findings = (
+        Finding(
+            code=trouble.code,
+            severity=max(kinds[trouble.code].severity, Severity.WARNING) if trouble.code in kinds else Severity.WARNING,
+            subject=trouble.repository or status.cluster,
+            evidence=f"{checked.host} reported `{trouble.code}` at {checked.time:%Y-%m-%d %H:%M} UTC",
+            remedy=advice("run `backstay status`, which reads the backups, and shows the details"),
+        )
+        for trouble in checked.troubles
+        if trouble.code not in present
+    )
+    return replace(status, findings=(*status.findings, *findings))
+
+
+def _entries_of(records: Mapping[str, Record | None]) -> list[Entry]:
+    """All entries once, oldest first. Those about the repository that holds them get its name."""
+    named = (
+        entry if entry.repository or entry.kind is Kind.VERDICT else replace(entry, repository=name)
+        for name, record in records.items()
+        for entry in (record.entries if record is not None else ())
+    )
+    entries = sorted(dict.fromkeys(named), key=lambda entry: entry.time)
+    # A backup is deleted once, even if its files go in several sweeps.
+    deletions = {(entry.repository, entry.subject): entry for entry in reversed(entries) if entry.kind is Kind.DELETION}
+    return [
+        entry
+        for entry in entries
+        if entry.kind is not Kind.DELETION or deletions[entry.repository, entry.subject] is entry
+    ]
+
+
+def _span_event(span: Span) -> Event:
+    return Event(kind=EventKind.UNKNOWN if span.is_unknown else EventKind.GAP, begin=span.begin, end=span.end)
+
+
+def _promised_names(promises: Promises, since: datetime, until: datetime) -> list[str]:
+    return list(dict.fromkeys(name for promise in promises.during(since, until) for name, _ in promise.repositories))
+
+
+def _repository_spans(
+    status: ClusterStatus, entries: Sequence[Entry], promises: Promises, period: Span, of_cluster: Sequence[Span]
+) -> Iterator[tuple[str, Span]]:
+    """The times in which one promised repository got no backup, or has no record, although another one did.
+
+    The list is that of the promises in the period. A repository may have been removed since, or the user has named only one.
+    """
+    states = {copy.name: copy.state for copy in status.copies if copy.state is not None}
+    promised = _promised_names(promises, period.begin, period.end)
+    if len(promised) == 1 and promised[0] not in states:
+        return  # its gaps are those of the cluster
+    for name in promised:
+        rpos, state = promises.rpos(name), states.get(name)
+        own = [entry for entry in entries if entry.repository == name]
+        if state is not None or any(entry.kind is Kind.BACKUP and entry.result == OK for entry in own):
+            spans = find_spans(own, rpos, since=period.begin, now=status.now, newest=state.newest if state else None)
+        else:
+            gaps = (gap for gap in _gaps_by_failures(name, entries, status.now) if gap.end > period.begin)
+            spans = [period._replace(is_unknown=True), *gaps]
+        for span in spans_until(spans, rpos, period.end):
+            last = span.end if span.end == period.end else span.end - _SAME_RUN
+            is_expected = not span.is_unknown or name in _promised_names(promises, span.begin, last)
+            if is_expected and not any(_overlap(span, whole) >= 1 for whole in of_cluster):
+                yield name, span
+
+
+def _gaps_by_failures(name: str, entries: Sequence[Entry], now: datetime) -> Iterator[Span]:
+    """The times without a backup that the other repositories show of the repository `name`, whose own record was not read.
+
+    A time begins with the last backup before a failed attempt, and ends with the first verdict without a trouble of `name`.
+    """
+    saved = [entry.time for entry in entries if entry.kind is Kind.BACKUP and entry.result == OK]
+    begin = None
+    for entry in entries:
+        if begin is None and entry.kind is Kind.BACKUP and entry.repository == name:
+            begin = max((time for time in saved if time < entry.time), default=entry.time)
+        elif begin is not None and entry.kind is Kind.VERDICT and all(one.repository != name for one in entry.troubles):
+            yield Span(begin, entry.time)
+            begin = None
+    if begin is not None:
+        yield Span(begin, now)
+
+
+def _overlap(span: Span, other: Span) -> float:
+    """The share of `span` that lies in `other`, rounded: the backups of one run may differ by seconds."""
+    return round((min(span.end, other.end) - max(span.begin, other.begin)) / (span.end - span.begin), 2)
+
+
+def _with_failed_backups(gaps: Sequence[Event], entries: Sequence[Entry]) -> Iterator[Event]:
+    """The `gaps`, each with the attempts that have failed in it, and an event for each other series of failed attempts."""
+    backups = [entry for entry in entries if entry.kind is Kind.BACKUP]
+    explained = set[Entry]()
+    for gap in gaps:
+        failed = [
+            entry
+            for entry in backups
+            if entry.result != OK
+            and gap.kind is not EventKind.UNKNOWN
+            and gap.begin <= entry.time <= gap.end
+            and entry.repository in (gap.repositories or (entry.repository,))
+        ]
+        explained.update(failed)
+        attempts = _event(gap.kind, failed) if failed else gap
+        yield replace(attempts, begin=gap.begin, end=gap.end, repositories=gap.repositories)
+    others = (entry for entry in backups if entry not in explained)
+    yield from _series(EventKind.FAILED_BACKUP, others, lambda entry: entry.result != OK)
+
+
+def _failed_drills(entries: Sequence[Entry], promises: Promises) -> Iterator[Event]:
+    def is_slow(drill: Entry) -> bool:
+        promise = promises.at(drill.time)
+        took = timedelta(milliseconds=drill.milliseconds or 0)
+        return drill.result == OK and promise is not None and took > promise.rto
+
+    drills = [entry for entry in entries if entry.kind is Kind.DRILL]
+    yield from _series(EventKind.FAILED_DRILL, drills, lambda drill: drill.result != OK)
+    yield from _series(EventKind.SLOW_DRILL, drills, is_slow)
+
+
+def _series(kind: EventKind, entries: Iterable[Entry], is_bad: Callable[[Entry], bool]) -> list[Event]:
+    """An event for each unbroken series of bad entries in a repository. Series of the same runs in several repositories are one."""
+    series = [
+        list(own)
+        for (_, bad), own in groupby(
+            sorted(entries, key=lambda entry: entry.repository), key=lambda entry: (entry.repository, is_bad(entry))
+        )
+        if bad
+    ]
+    joined: dict[tuple[datetime, datetime], list[Entry]] = {}
+    for own in series:
+        joined.setdefault((own[0].time, own[-1].time), []).extend(own)
+    return [_event(kind, own) for own in joined.values()]
+
+
+def _breaks_and_recoveries(entries: Sequence[Entry]) -> Iterator[Event]:
+    for kind, event_kind in ((Kind.BREAK, EventKind.BREAK), (Kind.RECOVERY, EventKind.RECOVERY)):
+        groups: list[list[Entry]] = []
+        for entry in (entry for entry in entries if entry.kind is kind):
+            if group := next((group for group in reversed(groups) if _is_same_event(group, entry)), None):
+                group.append(entry)
+            else:
+                groups.append([entry])
+        for group in groups:
+            event = replace(_event(event_kind, group), end=group[0].time, count=1)
+            loss = next((entry for entry in group if entry.previous is not None), None)
+            yield event if loss is None else replace(event, restored_time=loss.previous, last_discarded=loss.made)
+
+
+def _write_offs(entries: Sequence[Entry]) -> Iterator[Event]:
+    lost = (entry for entry in entries if entry.kind is Kind.DELETION and entry.result == WRITTEN_OFF)
+    for _, group in groupby(lost, key=lambda entry: (entry.time, entry.repository)):
+        own = list(group)
+        yield replace(_event(EventKind.WRITE_OFF, own), count=len(own))
+
+
+def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:
+    """`recover` records its duration, and the first backup of each host records the id of the recovery."""
+    first = group[0]
+    if entry.result != first.result:
+        return False
+    if entry.kind is Kind.RECOVERY:
+        if ids := {own.subject for own in group if own.subject}:
+            return entry.subject in ids or (not entry.subject and entry.time <= first.time)
+        if not entry.subject:
+            return (entry.time, entry.host) == (first.time, first.host)
+        return entry.time - first.time <= timedelta(milliseconds=first.milliseconds or 0) + _ONE_EVENT
+    is_repeated = any(own.repository == entry.repository and own.host == entry.host for own in group)
+    return not is_repeated and entry.time - first.time <= _ONE_EVENT
+
+
+def _troubles(entries: Sequence[Entry]) -> Iterator[Event]:
+    """Each trouble, from the first verdict of a host that has it to the first that does not, or else to the last one."""
+    verdicts = sorted((entry for entry in entries if entry.kind is Kind.VERDICT), key=lambda entry: entry.host)
+    for host, own in groupby(verdicts, key=lambda entry: entry.host):
+        lasting: dict[tuple[str, str], Event] = {}
+        for entry in own:
+            present = {
+                (trouble.repository, trouble.cause or trouble.code)
+                for trouble in entry.troubles
+                if _WITH_OWN_EVENT.isdisjoint((trouble.code, trouble.cause))
+            }
+            for repository, code in sorted(present - lasting.keys()):
+                lasting[repository, code] = Event(
+                    kind=EventKind.TROUBLE,
+                    begin=entry.time,
+                    end=entry.time,
+                    repositories=(repository,) if repository else (),
+                    hosts=(host,),
+                    results=(code,),
+                )
+            lasting = {key: replace(event, end=entry.time) for key, event in lasting.items()}
+            yield from [lasting.pop(key) for key in sorted(lasting.keys() - present)]
+        yield from lasting.values()
+
+
+def _event(kind: EventKind, entries: Sequence[Entry]) -> Event:
+    durations = [entry.milliseconds / 1000 for entry in entries if entry.milliseconds is not None]
+    return Event(
+        kind=kind,
+        begin=min(entry.time for entry in entries),
+        end=max(entry.time for entry in entries),
+        repositories=tuple(dict.fromkeys(entry.repository for entry in entries)),
+        hosts=tuple(dict.fromkeys(entry.host for entry in entries)),
+        results=tuple(dict.fromkeys(entry.result for entry in entries)),
+        count=len({(entry.time, entry.host) for entry in entries}),
+        seconds=max(durations, default=None),
+    )

@@ -1,0 +1,275 @@
+"""A report in words. The terminal and the web page show the same sentences."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import time, timedelta
+from enum import Enum
+from itertools import pairwise
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.agent.destination import POINTS_DISPUTED, POINTS_VANISHED
+from backstay.backups.agent.report import Event, EventKind, Report
+from backstay.backups.agent.scheduled_retention import RETENTION_WAITS
+from backstay.backups.agent.status import DELETION_OVERDUE, DRILL_OVERDUE, RTO_UNMEASURED
+from backstay.backups.agent.status_summary import headline, retirement_text, summary, trouble_phrase
+from backstay.backups.agent.troubles import INTERRUPTED
+from backstay.backups.retention.sweep import DELETION_REFUSED
+from backstay.errors.findings import catalogue
+from backstay.formats.break_kind import BreakKind
+from backstay.repository.notes.verification_results import DRILLED
+from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Kind, Promise
+from backstay.text.plural import counted
+from backstay.text.times import moment_text
+from backstay.text.values import span_text
+
+_OF_RETENTION = frozenset(
+    kind.code for kind in (DELETION_OVERDUE, DELETION_REFUSED, POINTS_DISPUTED, POINTS_VANISHED, RETENTION_WAITS)
+)
+_OF_DRILLS = frozenset((DRILL_OVERDUE.code, RTO_UNMEASURED.code))
+_NOUNS = {
+    EventKind.GAP: ("gap", "gaps"),
+    EventKind.BREAK: ("loss of data", "losses of data"),
+    EventKind.RECOVERY: ("recovery", "recoveries"),
+    EventKind.FAILED_DRILL: ("failed drill", "failed drills"),
+    EventKind.SLOW_DRILL: ("slow drill", "slow drills"),
+    EventKind.WRITE_OFF: ("lost backup", "lost backups"),
+    EventKind.FAILED_BACKUP: ("failed attempt", "failed attempts"),
+    EventKind.TROUBLE: ("other trouble", "other troubles"),
+}
+_SUSPICIONS = ("large deletion", "large deletions")
+_COUNTED = (EventKind.FAILED_DRILL, EventKind.SLOW_DRILL, EventKind.FAILED_BACKUP, EventKind.WRITE_OFF)
+_RECOVERIES = {OK: "was recovered", JOINED: "got a member back", ROLLED_BACK: "was put back as before a recovery"}
+
+
+class Outcome(Enum):
+    """Whether a promise was kept in the period."""
+
+    KEPT = "kept"
+    MISSED = "missed"
+    PARTLY_UNKNOWN = "partly unknown"
+    UNKNOWN = "unknown"
+
+
+class Objective(NamedTuple):
+    """One promise, and what has happened."""
+
+    name: str
+    promised: str
+    outcome: Outcome
+    happened: str
+
+
+def period_text(report: Report) -> str:
+    """The period, such as `in the last 90 days` or `from 2026-07-01 to 2026-09-30`."""
+    if report.until == report.now:
+        return f"in the last {_length(report.until - report.since)}"
+    if report.since.time() == report.until.time() == time.min:
+        return f"from {report.since:%Y-%m-%d} to {report.until - timedelta(days=1):%Y-%m-%d}"
+    return f"from {report.since:%Y-%m-%d %H:%M} to {report.until:%Y-%m-%d %H:%M} UTC"
+
+
+def incidents_text(report: Report) -> str:
+    """What went wrong in the period, such as `1 gap, 2 failed drills`, and how much of it is unknown."""
+    if not report.entries and not report.incidents:
+        return "unknown, because there is no record"
+    counts = Counter(dict.fromkeys((*_NOUNS.values(), _SUSPICIONS), 0))
+    for event in report.incidents:
+        kind = EventKind.GAP if event.kind is EventKind.REPOSITORY_GAP else event.kind
+        counts[_SUSPICIONS if _is_suspicion(event) else _NOUNS[kind]] += event.count if kind in _COUNTED else 1
+    text = ", ".join(counted(count, *nouns) for nouns, count in counts.items() if count) or "no incident"
+    return f"{text}; unknown for {_length(report.unknown)}" if report.unknown else text
+
+
+def present_text(report: Report) -> str:
+    """The verdict of the present."""
+    retired = report.status.retired
+    return summary(report.status) or ("OK" if retired is None else retirement_text(retired, report.now))
+
+
+def overall_text(reports: Sequence[Report]) -> str:
+    """The first sentence about several clusters, without a full stop."""
+    now = headline(sum(bool(report.status.troubles) for report in reports), len(reports))
+    troubled = sum(bool(report.incidents) for report in reports)
+    return f"{now} now; {troubled or 'none'} had a recorded incident {period_text(reports[0])}"
+
+
+def caveats(report: Report) -> Iterator[str]:
+    """What the report could not read, as sentences."""
+    for copy in report.status.copies:
+        if copy.failure is not None:
+            yield f"{copy.name} cannot be read, so its backups are not counted: {copy.failure}."
+    for name, lost in report.lost.items():
+        yield f"The record in {name} is incomplete: {counted(lost, 'file is', 'files are')} missing or damaged."
+    if unread := _unread(report):
+        read = " and ".join(copy.name for copy in report.status.copies)
+        yield f"Copies were promised in {' and '.join(unread)}, but this report has read only {read}."
+    if (checked := report.checked) is not None:
+        when = moment_text(checked.time, report.now)
+        yield f"The age of the backups was checked now, and everything else by {checked.host} on {when} UTC."
+
+
+def objectives(report: Report) -> list[Objective]:
+    """The outcome of each promise: RPO, RTO, copies and retention."""
+    promise, troubles = report.promise, report.of_kind(EventKind.TROUBLE)
+    gaps, drills = report.of_kind(EventKind.GAP), report.of_kind(EventKind.FAILED_DRILL, EventKind.SLOW_DRILL)
+    losses = [event for event in report.of_kind(EventKind.RECOVERY) if _has_lost_too_much(event, report)]
+    deletions = [event for event in troubles if _OF_RETENTION.intersection(event.results)]
+    deletions += report.of_kind(EventKind.WRITE_OFF)
+    backups = report.succeeded(Kind.BACKUP)
+    is_watched = any(entry.kind is Kind.VERDICT for entry in report.entries)
+    is_undrilled = any(_OF_DRILLS.intersection(event.results) for event in troubles)
+    promised = ("-",) * 4 if promise is None else _promised(promise)
+    rpo = _outcome(report, [*gaps, *losses], backups)
+    rto = _outcome(report, drills, report.succeeded(Kind.DRILL), is_partial=is_undrilled)
+    copies = _outcome(report, report.of_kind(EventKind.REPOSITORY_GAP), backups, is_partial=report.has_unknown_copy)
+    return [
+        Objective("RPO", promised[0], rpo, _rpo_text(report, gaps) + _discarded_text(report)),
+        Objective("RTO", promised[1], rto, _rto_text(report)),
+        Objective("Copies", promised[2], copies, _copies_text(report)),
+        Objective("Retention", promised[3], _outcome(report, deletions, is_watched), _retention_text(report)),
+    ]
+
+
+def event_text(event: Event, report: Report) -> str:
+    """What has happened, without its time."""
+    where = f" in {' and '.join(event.repositories)}" if event.repositories else ""
+    reasons = "; ".join(map(_meaning, event.results))
+    length = _length(event.end - event.begin)
+    took = "" if event.seconds is None else span_text(timedelta(seconds=event.seconds))
+    match event.kind:
+        case EventKind.GAP | EventKind.REPOSITORY_GAP:
+            why = f"{counted(event.count, 'attempt')} failed: {reasons}" if event.count else "no attempt is recorded"
+            return f"no backup{where} for {length}{', so far' if event.end == report.until else ''}; {why}"
+        case EventKind.UNKNOWN:
+            return f"unknown: no complete record of {length}"
+        case EventKind.FAILED_BACKUP:
+            return f"{counted(event.count, 'attempt')} to back up failed{where}: {reasons}"
+        case EventKind.FAILED_DRILL:
+            return f"{counted(event.count, 'drill')} failed{where}: {reasons}"
+        case EventKind.SLOW_DRILL:
+            return f"{counted(event.count, 'drill')}{where} took too long: up to {took}"
+        case EventKind.BREAK if _is_suspicion(event):
+            return "many keys were deleted; the backup before that was held"
+        case EventKind.BREAK:
+            return f"{', '.join(event.results)}; the backup before that was held"
+        case EventKind.RECOVERY if event.results[0] in _RECOVERIES:
+            return f"the cluster {_RECOVERIES[event.results[0]]}{f', in {took}' if took else ''}{_loss_text(event, report)}"
+        case EventKind.RECOVERY:
+            return f"a recovery failed: {reasons}"
+        case EventKind.WRITE_OFF:
+            return f"{counted(event.count, 'backup was', 'backups were')} damaged beyond repair{where}, and written off"
+        case EventKind.TROUBLE:
+            phrase = trouble_phrase(event.results[0], " and ".join(event.repositories) or report.status.cluster)
+            return phrase or (f"{where.lstrip()}: {reasons}" if where else reasons)
+        case EventKind.NEW_PROMISE if event.promise is not None:
+            return "new promise: RPO {}, RTO {}, copies in {}, retention {}".format(*_promised(event.promise))
+        case EventKind.NEW_PROMISE:
+            return "the promise ended: the cluster was retired or renamed"
+
+
+def _meaning(code: str) -> str:
+    """The first sentence about an error or a finding, as a clause. The code itself, if a later release has recorded it."""
+    kind = errors.catalogue().get(code) or catalogue().get(code)
+    if kind is None:
+        return "the run was interrupted" if code == INTERRUPTED else f"the problem `{code}`"
+    sentence = kind.meaning.partition(". ")[0].rstrip(".")
+    return sentence if sentence[1:2].isupper() else sentence[:1].lower() + sentence[1:]
+
+
+def _is_suspicion(event: Event) -> bool:
+    return event.kind is EventKind.BREAK and event.results == (BreakKind.KEYS_LOST.value,)
+
+
+def _loss_text(recovery: Event, report: Report) -> str:
+    if recovery.restored_time is None:
+        return ""
+    what = "any later writes" if recovery.last_discarded is None else f"the writes of {_length(recovery.discarded)}"
+    return f"; it went back to {moment_text(recovery.restored_time, report.now)} UTC, and discarded {what}"
+
+
+def _has_lost_too_much(recovery: Event, report: Report) -> bool:
+    promise = report.promises.at(recovery.begin)
+    return promise is not None and recovery.discarded > promise.rpo
+
+
+def _discarded_text(report: Report) -> str:
+    worst = max(report.of_kind(EventKind.RECOVERY), key=lambda recovery: recovery.discarded, default=None)
+    if worst is None or worst.discarded <= timedelta():
+        return ""
+    return f"; a recovery discarded the writes of {'up to ' if worst.last_discarded is None else ''}{_length(worst.discarded)}"
+
+
+def _unread(report: Report) -> list[str]:
+    """The promised repositories of which the record has no backup, because they were not read under their names."""
+    known = {copy.name for copy in report.status.copies} | {entry.repository for entry in report.succeeded(Kind.BACKUP)}
+    return [name for name in report.repositories if name not in known]
+
+
+def _promised(promise: Promise) -> tuple[str, str, str, str]:
+    copies = ", ".join(name for name, _ in promise.repositories)
+    return span_text(promise.rpo), span_text(promise.rto), copies, promise.retention
+
+
+def _outcome(report: Report, misses: Sequence[Event], evidence: object, *, is_partial: bool = False) -> Outcome:
+    """Kept only if there is `evidence`, and if the record covers the whole period."""
+    if misses:
+        return Outcome.MISSED
+    if not evidence or report.promise is None:
+        return Outcome.UNKNOWN
+    return Outcome.PARTLY_UNKNOWN if is_partial or report.unknown or report.lost else Outcome.KEPT
+
+
+def _rpo_text(report: Report, gaps: Sequence[Event]) -> str:
+    if gaps:
+        longest = _length(max(gap.end - gap.begin for gap in gaps))
+        return f"1 gap of {longest}" if len(gaps) == 1 else f"{len(gaps)} gaps, the longest of {longest}"
+    times = sorted({entry.time for entry in report.succeeded(Kind.BACKUP)})
+    unknown = report.of_kind(EventKind.UNKNOWN)
+    pauses = [
+        after - before
+        for before, after in pairwise(times)
+        if not any(span.begin < after and before < span.end for span in unknown)
+    ]
+    if pauses:
+        return f"at most {_length(max(pauses))} between two backups"
+    return f"{counted(len(times), 'backup')} recorded"
+
+
+def _rto_text(report: Report) -> str:
+    passed = report.succeeded(Kind.DRILL)
+    failed = sum(entry.kind is Kind.DRILL for entry in report.entries) - len(passed)
+    if not passed:
+        return f"{counted(failed, 'drill')} failed" if failed else "no drill is recorded"
+    slowest = timedelta(milliseconds=max(entry.milliseconds or 0 for entry in passed))
+    parts = [f"{counted(len(passed), 'drill')} passed in at most {span_text(slowest)}"]
+    if without_etcd := sum(entry.level != DRILLED for entry in passed):
+        parts.append(f"{without_etcd} of them started no etcd")
+    return "; ".join((*parts, *([f"{failed} failed"] if failed else ())))
+
+
+def _copies_text(report: Report) -> str:
+    counts = Counter(entry.repository for entry in report.succeeded(Kind.BACKUP))
+    return "backups: " + _by_repository(counts, [name for name in report.repositories if name not in _unread(report)])
+
+
+def _retention_text(report: Report) -> str:
+    deletions = report.succeeded(Kind.DELETION)
+    refused = any(DELETION_REFUSED.code in event.results for event in report.of_kind(EventKind.TROUBLE))
+    if not deletions:
+        return "the storage refused to delete" if refused else "no deletion is recorded"
+    youngest = min(entry.time - (entry.made or entry.time) for entry in deletions)
+    counts = Counter(entry.repository for entry in deletions)
+    return f"deleted: {_by_repository(counts, counts)}; none before {span_text(youngest, units=1)}"
+
+
+def _by_repository(counts: Counter[str], names: Iterable[str]) -> str:
+    return ", ".join(f"{counts[name]} in {name}" for name in names)
+
+
+def _length(span: timedelta) -> str:
+    """Rounded to minutes, or to hours from two days on: a nightly backup may start some seconds earlier than the one before it."""
+    unit = timedelta(hours=1) if span > timedelta(hours=47) else timedelta(minutes=1)
+    return span_text(round(span / unit) * unit if span >= unit else span)

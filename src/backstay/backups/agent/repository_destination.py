@@ -1,0 +1,662 @@
+"""A copy in a repository.
+
+An agent opens it without an identity, makes points, and verifies them up to `intact`. If it maintains, it also drills a point of
+today and deletes old points. A maintainer opens it with an identity, so it can rebuild all points and merge runs too.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.backups.agent.destination import (
+    POINTS_DISPUTED,
+    CheckResult,
+    CopyState,
+    MaintenanceResult,
+    OwnMaintenance,
+    Stored,
+    Verified,
+)
+from backstay.backups.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
+from backstay.backups.agent.repository_state import (
+    Heads,
+    copy_state_of,
+    newest_time,
+    read_heads,
+    recent_entries,
+    with_comparisons,
+)
+from backstay.backups.agent.scheduled_retention import RetentionResult, mark, merge, recall, sweep
+from backstay.backups.archive.root_backup import expect_archive
+from backstay.backups.create import create as create_backup
+from backstay.backups.create.continuity import CountsSince, recorded_counts, unheld_break
+from backstay.backups.create.create import BackupOptions
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.renamed_clusters import retire_former_names
+from backstay.backups.restore.verify import Drill, RepositoryVerification, store_verification, verify
+from backstay.backups.retention.object_lock import extend, lock, lock_earlier, lock_merged
+from backstay.backups.retention.other_copies import Opened, held_elsewhere
+from backstay.backups.retention.policy_check import disputed_points, marks_of, overdue_points
+from backstay.blobs.capability_probe import lifecycle_findings
+from backstay.crypto.signatures import SigningKey
+from backstay.errors.findings import Finding, Severity
+from backstay.history.breaks import with_evidence
+from backstay.history.key_loss import KeyCount
+from backstay.history.retained import gap_findings, released_backups
+from backstay.history.spares import lineages_of_spares
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.policy.retention.policy import Policy
+from backstay.policy.three_two_one import CopyStorage
+from backstay.policy.verification import Checked, due, oldest
+from backstay.repository.archive.timeline import Timeline
+from backstay.repository.lineage.catalogue import Catalogue, read_catalogue, readable_facts
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
+from backstay.repository.notes.turns import TurnNotes
+from backstay.repository.notes.verification_results import (
+    DRILLED,
+    LEVELS,
+    Fact,
+    newest_by_point,
+    rank,
+    read_facts,
+)
+from backstay.repository.notes.write_offs import written_off
+from backstay.repository.points.damage import damaged_points
+from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
+from backstay.repository.points.store_keys import newest_store_keys
+from backstay.repository.record.entries import Entry
+from backstay.repository.repository import Documents, Entropy, Repository
+from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, break_findings
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.workers import outcome
+from backstay.snapshot.opened import open_file
+from backstay.snapshot.verify import Level
+from backstay.telemetry import Progress, SilentProgress
+from backstay.text.plural import counted
+
+if TYPE_CHECKING:  # only a run that reads a running cluster loads it
+    from backstay.backups.create.live_snapshot import ReadCluster
+
+_log = logging.getLogger(__name__)
+REBUILT = str(Level.REBUILT)
+INTACT = str(Level.INTACT)
+_PART_BYTES = 1 << 30
+"""How many bytes are verified before the result is stored, so that an interrupted run keeps most of its work."""
+
+
+@dataclass(frozen=True, slots=True)
+class Tools:
+    """The tools of a copy. `drill` starts a real etcd on a point; None if no etcd is installed."""
+
+    clock: Clock
+    entropy: Entropy
+    spill: Path
+    progress: Progress
+    drill: Drill | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RepositoryCopy:
+    """A configured copy.
+
+    `opened` opens the repository, with or without identities. No point stays unverified for longer than `within`. With `lock`,
+    objects are locked for as long as `retention` may need them. If there are `others`, a point is deleted only if one of these
+    repositories has it too, or if it is older than `promised`.
+    """
+
+    name: str
+    place: CopyStorage
+    cluster: str
+    retention: Policy
+    within: timedelta
+    opened: Callable[[], AbstractContextManager[Repository]]
+    state_of: Callable[[Repository], WriterState]
+    tools: Tools
+    lock: bool = False
+    others: tuple[Opened, ...] = ()
+    promised: timedelta = timedelta(0)
+    has_archive: bool = False
+    documents: Documents | None = None
+    """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
+    max_key_loss: float = MAX_KEY_LOSS
+    counts_elsewhere: CountsSince = lambda _: ()
+    """The counts of keys in the other copies of the cluster."""
+    configured: Collection[str] | None = None
+    """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
+
+    @contextmanager
+    def open(self) -> Iterator[OpenRepositoryCopy]:
+        """Open the repository. Raises the errors of opening a repository."""
+        with self.opened() as repository:
+            repository.documents = self.documents
+            state = self.state_of(repository)
+            yield OpenRepositoryCopy(self, repository, state)
+
+    open_for_maintenance = open
+
+
+class OpenRepositoryCopy:
+    """An open repository."""
+
+    def __init__(self, copy: RepositoryCopy, repository: Repository, state: WriterState) -> None:
+        self._copy = copy
+        self._repository = repository
+        self._state = state
+
+    def newest(self, now: datetime) -> datetime | None:
+        """Only backups of this host's own history count: those in its lineage, or else those with its signature."""
+        cluster = self._copy.cluster
+        lineage = self._state.lineage(cluster)
+        heads = read_heads(self._repository, now, cluster, lineage).newest
+        if not lineage:
+            own_key = self._state.signing_key().public if self._state.has_signing_key() else ""
+            heads = tuple(head for head in heads if head.writer == own_key)
+        return newest_time(Heads(heads), now)
+
+    def breaks(self) -> tuple[Finding, ...]:
+        """The breaks about which nobody has decided."""
+        copy = self._copy
+        former = (
+            ()
+            if copy.configured is None
+            else self._state.last_backups(copy.cluster).under_former_names(copy.configured)
+        )
+        clusters = (*(last.cluster for last in former), copy.cluster)
+        findings = [found for cluster in clusters for found in break_findings(self._repository, copy.name, cluster)]
+        if unheld := unheld_break(self._repository, self._state, self._copy.cluster):
+            findings.append(HISTORY_BREAK.at(self._copy.name, unheld, remedy=AFTER_UNHELD_BREAK))
+        return tuple(findings)
+
+    def released(self) -> Collection[str]:
+        """The ids of the backups that a person has given up."""
+        return released_backups(self._repository)
+
+    def key_counts(self, since: datetime) -> list[KeyCount]:
+        """The counts of keys in the backups after `since`."""
+        return list(recorded_counts(self._repository, self._state, self._copy.cluster, since))
+
+    def store(self, source: ReadCluster, taken: datetime) -> Stored:
+        tools = self._copy.tools
+        self._state.pin(self._repository.description.root)
+        if self._copy.has_archive:
+            expect_archive(self._state.directory, self._copy.cluster)
+        with open_file(source.path) as store:
+            report = create_backup.run(
+                self._repository,
+                store,
+                BackupOptions(
+                    self._copy.cluster,
+                    source.described,
+                    max_key_loss=self._copy.max_key_loss,
+                    companions=source.companions,
+                    counts_elsewhere=self._copy.counts_elsewhere,
+                ),
+                self._state,
+                clock=tools.clock,
+                entropy=tools.entropy,
+                spill=source.scratch,
+                progress=SilentProgress(),
+                proven=source.saved.hash_kv,
+                taken=taken,
+                computing=source.computing,
+            )
+        if (configured := self._copy.configured) is not None:
+            cluster, limit = self._copy.cluster, self._copy.max_key_loss
+            retire_former_names(
+                self._repository, self._state, cluster, configured, max_key_loss=limit, entropy=tools.entropy
+            )
+        breaks = with_evidence(self.breaks(), report.broken)
+        base = report.point.base_reason
+        note = f"a full backup, because {base}" if base else ""
+        lock_findings: tuple[Finding, ...] = ()
+        if self._copy.lock:
+            lock_findings = lock(self._repository, report.point.manifest, report.point.new_runs, self._copy.retention)
+        return Stored(
+            point=report.point.manifest.id,
+            bytes=report.point.new_bytes,
+            note=note,
+            findings=(*source.findings, *report.findings, *lock_findings, *breaks, *self._gaps()),
+            needs_check=self._has_reported_damage(),
+        )
+
+    def _gaps(self) -> tuple[Finding, ...]:
+        copy = self._copy
+        try:
+            remembered = self._state.last_backups(copy.cluster).read()
+            return gap_findings(self._repository, read_catalogue(self._repository), copy.name, copy.cluster, remembered)
+        except errors.BackstayError:
+            return ()  # the backup exists, and the verdict reports the error
+
+    def _has_reported_damage(self) -> bool:
+        try:
+            reported = self._repository.damage_reports.read().keys()
+            if not reported or reported <= written_off(self._repository).files:
+                return False
+            return bool(damaged_points(self._repository, self._points(read_catalogue(self._repository))))
+        except errors.BackstayError:
+            return True  # the backup exists, and the check reports the error
+
+    def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
+        """Verify new points, and those with the oldest verification, up to `intact`. Mark old points if this host may maintain."""
+        catalogue = read_catalogue(self._repository)
+        facts = read_facts(self._repository)
+        wrongly_marked = self._marked_against_policy(catalogue, facts, now)
+        recalled = self._undelete_own_marks(catalogue, wrongly_marked, self._state.signing_key())
+        if recalled:
+            catalogue = read_catalogue(self._repository)
+        verified, new_facts = self._verify_due(catalogue, facts, now, last)
+        facts = (*facts, *new_facts)
+        check = self._check_result(verified, catalogue, wrongly_marked, facts, INTACT, now, last)
+        marked = self._mark_expired(catalogue, facts, self._state.signing_key(), now)
+        lock_findings = self._extend_locks(self._points(catalogue), now)
+        findings = (*check.findings, *marked.findings, *lock_findings, *lifecycle_findings(self._repository.store))
+        self._prune_turns()
+        drilled = self._drill_of_other_host(self._points(catalogue), facts, now)
+        return replace(check, removed=marked.count, recalled=recalled, findings=findings, drilled_elsewhere=drilled)
+
+    def _prune_turns(self) -> None:
+        if len(self._repository.trust.writers) > 1:
+            TurnNotes(self._repository, self._copy.cluster).prune()
+
+    def _drill_of_other_host(self, points: Sequence[Manifest], facts: Sequence[Fact], now: datetime) -> Verified | None:
+        state = copy_state_of(points, facts, now)
+        if state.rebuilt is None or state.failed_drill is not None or state.rebuilt.time > now:
+            return None
+        own_key = self._state.signing_key().public
+        is_foreign = any(point.id == state.rebuilt.point and point.writer != own_key for point in points)
+        return state.rebuilt if is_foreign else None
+
+    def _verify_due(
+        self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime, last: datetime | None
+    ) -> tuple[RepositoryVerification, list[Fact]]:
+        """Verify the points that are new or due, and record the results."""
+        points = self._points(catalogue)
+        checked = _last_verifications(points, facts, INTACT)
+        chosen = {point.id for point in checked if point.verified is None}
+        chosen.update(due(checked, now, within=self._copy.within, last_round=last or _last_round(facts, INTACT)))
+        chosen.update(point.id for point in damaged_points(self._repository, points))
+        _log.info("verifying %d of %d backups in %s", len(chosen), len(points), self._copy.name)
+        results: list[RepositoryVerification] = []
+        new_facts: list[Fact] = []
+        for part in _split_by_size([point for point in points if point.id in chosen]):
+            result = self._verify(catalogue, part, Level.INTACT)
+            results.append(result)
+            new_facts += self._record_verification(result, INTACT, now)
+        verified = RepositoryVerification(
+            points=tuple(point for result in results for point in result.points),
+            findings=tuple(dict.fromkeys(finding for result in results for finding in result.findings)),
+        )
+        return verified, new_facts
+
+    def maintain_own(self, point: str, now: datetime) -> OwnMaintenance:
+        """Drill `point`, which this host has made today, unless it is empty. Then delete old points. Needs no identity."""
+        self._state.lend_epochs(self._repository)
+        catalogue = read_catalogue(self._repository)
+        result = outcome(lambda: self._drill_own_backup(catalogue, point, now))
+        if isinstance(result, errors.BackstayError):
+            result = OwnMaintenance(drill_failure=result)
+        key = self._state.signing_key()
+        if not self._may_maintain(key):
+            return result
+        # While new backups do not restore, an old one may be the last that does.
+        if result.drilled is None and self._has_failed_drill(catalogue, now):
+            _log.info("nothing is deleted in %s, because the last drill has failed", self._copy.name)
+            marked = (manifest.id for manifest in catalogue.expired if manifest.cluster == self._copy.cluster)
+            return replace(result, waiting=tuple((name, "until a drill has passed again") for name in marked))
+        swept = outcome(lambda: self._sweep(catalogue, key))
+        if isinstance(swept, errors.BackstayError):
+            return replace(result, delete_failure=swept)
+        findings = (*result.findings, *swept.refusals)
+        return replace(
+            result, deleted=swept.points, freed_bytes=swept.freed_bytes, waiting=swept.waiting, findings=findings
+        )
+
+    def archived(self) -> datetime | None:
+        """The archive restores every change up to this time; None without an archive."""
+        self._state.lend_epochs(self._repository)
+        return Timeline(self._repository, self._points(read_catalogue(self._repository))).archive_end().time
+
+    def state(self, now: datetime) -> CopyState:
+        self._state.lend_epochs(self._repository)
+        catalogue = read_catalogue(self._repository).require_sound()
+        facts = read_facts(self._repository)
+        points = self._points(catalogue)
+        disputed = len(self._marked_by_others(catalogue, self._marked_against_policy(catalogue, facts, now)))
+        shared = conflicting_clusters(self._repository, points)
+        best = newest_by_point(facts)
+        end = Timeline(self._repository, points).archive_end()
+        remembered = self._state.last_backups(self._copy.cluster).read()
+        # The backups of a spare machine must not hide that those of this host have stopped.
+        of_spares = lineages_of_spares(self._repository, points, [backup.id for backup in remembered])
+        state = copy_state_of([point for point in points if point.lineage not in of_spares], facts, now)
+        return replace(
+            with_comparisons(state, self._repository, catalogue, self._copy.name, self._copy.cluster, remembered),
+            points=len(points),
+            disputed=disputed,
+            name_conflict=shared,
+            archived=end.time,
+            archive_gap=end.problem,
+            overdue=len(self._overdue_points(catalogue, facts)),
+            damaged=tuple(point.id for point in damaged_points(self._repository, points)),
+            oldest=min((point.time for point in points), default=None),
+            store_keys=newest_store_keys(self._repository, points),
+            breaks=self.breaks(),
+            is_encrypted=self._repository.is_sealed,
+            key_used=self._last_key_use(),
+            recent=self._entries_of_other_hosts(now),
+            listed=tuple(
+                (point.id, point.time, best[point.id][1].level if point.id in best else "") for point in points
+            ),
+        )
+
+    def _entries_of_other_hosts(self, now: datetime) -> tuple[Entry, ...]:
+        """The state directory has newer news about this host than the record."""
+        key = outcome(self._state.signing_key)
+        own = self._repository.trust.writer(key.public) if isinstance(key, SigningKey) else None
+        entries = recent_entries(self._repository, self._copy.cluster, now)
+        return tuple(entry for entry in entries if own is None or entry.host != own.label)
+
+    def _last_key_use(self) -> datetime | None:
+        tested = last_proven(read_proofs(self._repository)).values()
+        return max(filter(None, (self._state.last_key_use(), *tested)), default=None)
+
+    def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
+        """Rebuild the newest point, verify others with the identity, merge runs, and delete old points."""
+        tools = self._copy.tools
+        catalogue = read_catalogue(self._repository)
+        facts = list(read_facts(self._repository))
+        points = self._points(catalogue)
+        check = self._verify_with_identity(catalogue, facts, now, rebuild=rebuild, within=within)
+        wrongly_marked = self._marked_against_policy(catalogue, facts, now)
+        lock_findings = self._extend_locks(points, now)
+        self._state.maintainer.settle(self._repository)
+        key = self._state.maintaining_key()
+        recalled = self._undelete_own_marks(catalogue, wrongly_marked, key)
+        if recalled:
+            catalogue = read_catalogue(self._repository)
+        # If every writer may maintain, the agents mark old points.
+        marked = RetentionResult()
+        if self._repository.trust.has_roles:
+            marked = self._mark_expired(catalogue, facts, key, now)
+        merged = merge(
+            self._repository,
+            key,
+            cluster=self._copy.cluster,
+            clock=tools.clock,
+            entropy=tools.entropy,
+            spill=tools.spill,
+            progress=tools.progress,
+            epoch=self._state.epoch(self._repository, now, tools.entropy),
+            state=self._state,
+        )
+        if merged.count and self._copy.lock:
+            after = self._points(read_catalogue(self._repository))
+            lock_findings += lock_merged(self._repository, after, points, self._copy.retention, now=now)
+        swept = self._sweep(catalogue, key)
+        self._prune_turns()
+        return MaintenanceResult(
+            check=check,
+            merged=merged.count,
+            swept=swept.count,
+            freed_bytes=swept.freed_bytes,
+            findings=tuple(
+                dict.fromkeys(
+                    (
+                        *check.findings,
+                        *lock_findings,
+                        *marked.findings,
+                        *merged.findings,
+                        *swept.findings,
+                        *swept.refusals,
+                    )
+                )
+            ),
+        )
+
+    def _verify_with_identity(
+        self, catalogue: Catalogue, facts: list[Fact], now: datetime, *, rebuild: bool, within: timedelta
+    ) -> CheckResult:
+        """Verify the points that are due, record the results, and append them to `facts`."""
+        points = self._points(catalogue)
+        rebuilt = RepositoryVerification((), ())
+        if rebuild and points:
+            rebuilt = self._test_restore(catalogue, points[-1])
+            facts += self._record_verification(rebuilt, DRILLED if self._copy.tools.drill is not None else REBUILT, now)
+        level = str(Level.AUTHENTIC)
+        checked = _last_verifications(points, facts, level)
+        chosen = set(due(checked, now, within=within, last_round=_last_round(facts[:-1] if rebuild else facts, level)))
+        verified = self._verify(catalogue, [manifest for manifest in points if manifest.id in chosen], Level.AUTHENTIC)
+        facts += self._record_verification(verified, level, now)
+        wrongly_marked = self._marked_against_policy(catalogue, facts, now)
+        check = self._check_result(verified, catalogue, wrongly_marked, facts, level, now, None)
+        levels = dict(check.levels)
+        for point in rebuilt.points:
+            if rank(point.level) >= rank(REBUILT):
+                levels |= {name: now for name in (REBUILT, point.level)}
+        return replace(
+            check,
+            verified=check.verified + len(rebuilt.points),
+            levels=levels,
+            rebuilt_seconds=next(
+                (verification.seconds for verification in rebuilt.points if verification.milliseconds is not None), None
+            ),
+            findings=tuple(dict.fromkeys((*rebuilt.all_findings, *check.findings))),
+        )
+
+    def _sweep(self, catalogue: Catalogue, key: SigningKey) -> RetentionResult:
+        copy = self._copy
+        return sweep(
+            self._repository,
+            copy.retention,
+            key,
+            name=copy.name,
+            cluster=copy.cluster,
+            clock=copy.tools.clock,
+            progress=copy.tools.progress,
+            state=self._state,
+            copied=self._ids_held_elsewhere(catalogue),
+        )
+
+    def _test_restore(self, catalogue: Catalogue, point: Manifest) -> RepositoryVerification:
+        tools = self._copy.tools
+        return verify(
+            self._repository,
+            catalogue,
+            [point],
+            Level.REBUILT,
+            spill=tools.spill,
+            entropy=tools.entropy,
+            progress=tools.progress,
+            drill=tools.drill,
+            clock=tools.clock,
+        )
+
+    def _drill_own_backup(self, catalogue: Catalogue, name: str, now: datetime) -> OwnMaintenance:
+        point = next((manifest for manifest in catalogue.points if manifest.id == name), None)
+        if point is None or readable_facts(self._repository, point) is None:  # the day of its key has just ended
+            return OwnMaintenance()
+        rebuilt = self._test_restore(catalogue, point)
+        facts = self._record_verification(rebuilt, REBUILT if self._copy.tools.drill is None else DRILLED, now)
+        # A host without an etcd program, or without the password of the restored etcd, has proven all that it can.
+        findings = tuple(
+            finding if finding.severity is Severity.ERROR else replace(finding, severity=Severity.NOTE)
+            for verified in rebuilt.points
+            for finding in verified.findings
+        )
+        result = OwnMaintenance(findings=findings)
+        if result.has_failed_drill or not facts:
+            return result
+        (verified,) = rebuilt.points
+        return replace(
+            result,
+            drilled=Verified(
+                point=name, level=verified.level, time=now, engine=facts[0].engine, seconds=verified.seconds
+            ),
+        )
+
+    def _has_failed_drill(self, catalogue: Catalogue, now: datetime) -> bool:
+        state = copy_state_of(self._points(catalogue), read_facts(self._repository), now)
+        return state.failed_drill is not None
+
+    def _may_maintain(self, key: SigningKey) -> bool:
+        writer = self._repository.trust.writer(key.public)
+        return writer is not None and writer.maintains
+
+    def _undelete_own_marks(self, catalogue: Catalogue, wrongly_marked: Sequence[Manifest], key: SigningKey) -> int:
+        """Bring back the points that this host has marked under a shorter policy. Returns their number."""
+        own = marks_of(catalogue, self._state.own_marks())
+        undelete = [point for point in wrongly_marked if point.id in own]
+        if not undelete or not self._may_maintain(key):
+            return 0
+        return recall(self._repository, catalogue, undelete, key, clock=self._copy.tools.clock).count
+
+    def _mark_expired(
+        self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime
+    ) -> RetentionResult:
+        if not self._may_maintain(key):
+            return RetentionResult()
+        return mark(
+            self._repository,
+            catalogue,
+            facts,
+            self._copy.retention,
+            key,
+            cluster=self._copy.cluster,
+            now=now,
+            state=self._state,
+            copied=self._ids_held_elsewhere(catalogue),
+        )
+
+    def _marked_by_others(self, catalogue: Catalogue, wrongly_marked: Sequence[Manifest]) -> tuple[Manifest, ...]:
+        """Those of the `wrongly_marked` points that somebody else has marked or listed as deleted."""
+        own = marks_of(catalogue, self._state.own_marks())
+        staying = {point.id for point in catalogue.points}
+        return tuple(point for point in wrongly_marked if point.id not in own and point.id not in staying)
+
+    def _overdue_points(self, catalogue: Catalogue, facts: Sequence[Fact]) -> Sequence[Manifest]:
+        copy = self._copy
+        after = OVERDUE_AFTER * REBUILD_EVERY
+        overdue = overdue_points(self._repository, catalogue, facts, copy.retention, after, cluster=copy.cluster)
+        copied = self._ids_held_elsewhere(catalogue) if overdue else None
+        return [point for point in overdue if copied is None or point.id in copied]
+
+    def _marked_against_policy(
+        self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime
+    ) -> tuple[Manifest, ...]:
+        """The points that are marked or listed as deleted, although the tier keeps them."""
+        return disputed_points(
+            self._repository, catalogue, facts, self._copy.retention, now, cluster=self._copy.cluster
+        )
+
+    def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:
+        """The points that another repository has too. None if points may be deleted without another copy."""
+        others = self._copy.others
+        every = (*catalogue.points, *catalogue.expired, *catalogue.swept)
+        own = [manifest for manifest in every if manifest.cluster == self._copy.cluster]
+        return held_elsewhere(own, others, promised=self._copy.promised) if others else None
+
+    def _extend_locks(self, points: Sequence[Manifest], now: datetime) -> tuple[Finding, ...]:
+        if not self._copy.lock:
+            return ()
+        failures = lock_earlier(self._repository, points, self._copy.retention, now=now)
+        return extend(self._repository, points, self._copy.retention, now=now) or failures
+
+    def _points(self, catalogue: Catalogue) -> list[Manifest]:
+        return [point for point in catalogue.points if point.cluster == self._copy.cluster]
+
+    def _verify(self, catalogue: Catalogue, points: Sequence[Manifest], level: Level) -> RepositoryVerification:
+        tools = self._copy.tools
+        return verify(
+            self._repository,
+            catalogue,
+            points,
+            level,
+            spill=tools.spill,
+            entropy=tools.entropy,
+            progress=SilentProgress(),
+        )
+
+    def _record_verification(self, verified: RepositoryVerification, wanted: str, now: datetime) -> list[Fact]:
+        """Store the results as a fact if this host has a trusted key. Returns the stored facts."""
+        if not verified.points or not self._state.has_signing_key():
+            return []
+        key = self._state.signing_key()
+        return [store_verification(self._repository, verified, now, wanted, key, self._copy.tools.entropy)]
+
+    def _check_result(
+        self,
+        verified: RepositoryVerification,
+        catalogue: Catalogue,
+        wrongly_marked: Sequence[Manifest],
+        facts: Sequence[Fact],
+        level: str,
+        now: datetime,
+        last: datetime | None,
+    ) -> CheckResult:
+        since = last or now - REBUILD_EVERY
+        # Any host may mark what the policy no longer keeps. Other marks are disputed.
+        marks = (commit for lineage in catalogue.lineages for commit in lineage.states.marks.values())
+        marked = sum(commit.time >= since and commit.cluster == self._copy.cluster for commit in marks)
+        points = self._points(catalogue)
+        disputed = self._marked_by_others(catalogue, wrongly_marked)
+        findings = [POINTS_DISPUTED.at(self._copy.name, _summary(disputed))] if disputed else []
+        if shared := conflicting_clusters(self._repository, points):
+            findings.append(NAME_SHARED.at(self._copy.name, shared))
+        reached = {point.level for point in verified.points}
+        best = max((rank(reached_level) for reached_level in reached), default=-1)
+        return CheckResult(
+            verified=len(verified.points),
+            findings=(*verified.all_findings, *findings),
+            levels={name: now for name in LEVELS[: best + 1]} if best >= rank(level) else {},
+            waiting_since=oldest(_last_verifications(points, facts, level)),
+            points=len(points),
+            disputed=len(disputed),
+            marked_since=max(0, marked - len(disputed)),
+        )
+
+
+def _split_by_size(points: Sequence[Manifest]) -> Iterator[list[Manifest]]:
+    """Divide the points into parts of about `_PART_BYTES`. Each part has its own stored result. There is at least one part."""
+    part = list[Manifest]()
+    seen = set[str]()
+    size = 0
+    for point in points:
+        part.append(point)
+        size += sum(run.size for run in point.runs if run.name not in seen)
+        seen |= {run.name for run in point.runs}
+        if size >= _PART_BYTES:
+            yield part
+            part = []
+            seen = set()
+            size = 0
+    if part or not points:
+        yield part
+
+
+def _summary(points: Sequence[Manifest]) -> str:
+    """The number of points and the id of the first, as text."""
+    return f"{counted(len(points), 'backup')}: {points[0].id}{', ...' if len(points) > 1 else ''}"
+
+
+def _last_verifications(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Checked]:
+    """The points with the time at which each last reached `level`."""
+    last: dict[str, datetime] = {}
+    for fact in facts:
+        for point in fact.points:
+            if rank(point.level) >= rank(level):
+                last[point.point] = fact.time
+    return [Checked(id=manifest.id, made=manifest.time, verified=last.get(manifest.id)) for manifest in points]
+
+
+def _last_round(facts: Sequence[Fact], level: str) -> datetime | None:
+    rounds = [fact.time for fact in facts if any(rank(point.wanted) == rank(level) for point in fact.points)]
+    return max(rounds, default=None)

@@ -1,0 +1,170 @@
+"""Computes the state of a repository for `status`: its newest point, and the results of verification."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from backstay import errors
+from backstay.backups.agent.destination import CopyState, Verified
+from backstay.backups.agent.objectives import report_lifetime
+from backstay.history.last_backups import LastBackup
+from backstay.history.retained import gap_findings, left_behind, points_before_gaps, uncompared_points
+from backstay.repository.lineage.catalogue import BROKEN, Catalogue, is_authorized, listed_manifests, read_manifest
+from backstay.repository.lineage.manifest import BACKUP, Manifest
+from backstay.repository.notes.verification_results import Fact, PointFact, rank, unresolved_failures
+from backstay.repository.record.entries import Entry
+from backstay.repository.record.segments import read_recent
+from backstay.repository.repository import Repository
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.verify import Level
+
+_CLOCKS_DIFFER = timedelta(minutes=10)
+
+
+def is_in_future(time: datetime, now: datetime) -> bool:
+    """Whether a backup of this `time` was made by a wrong clock, so that its age is unknown. Clocks may differ a little."""
+    return time - now > _CLOCKS_DIFFER
+
+
+def with_comparisons(
+    state: CopyState,
+    repository: Repository,
+    catalogue: Catalogue,
+    name: str,
+    cluster: str,
+    remembered: Sequence[LastBackup],
+) -> CopyState:
+    """`state` with the backups of `cluster` that nothing was compared with. `name` is the repository as the user types it."""
+    gaps = gap_findings(repository, catalogue, name, cluster, remembered)
+    before_gaps = (
+        {point.id for point in points_before_gaps(repository, catalogue, cluster, remembered)} if gaps else set()
+    )
+    staying = left_behind(repository, catalogue)
+    own = (point.id for point in catalogue.points if point.cluster == cluster and point.id not in before_gaps)
+    waiting = uncompared_points(repository, catalogue) if state.future else ()
+    return replace(
+        state,
+        gaps=gaps,
+        future=tuple((point, time) for point, time in state.future if point in waiting),
+        left_behind=tuple((point, staying[point]) for point in own if point in staying),
+    )
+
+
+def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: datetime) -> CopyState:
+    """The state of a repository, computed from its points (oldest first) and the recorded verifications."""
+    heads = Heads.of(points)
+    own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]
+    order = {head.lineage: number for number, head in enumerate(heads.newest)}
+
+    def newest_of(candidates: Sequence[tuple[Fact, PointFact]]) -> Verified | None:
+        if not candidates:
+            return None
+        position = max((order[fact.lineage], fact.sequence) for _, fact in candidates)
+        about = [
+            (fact, point_fact)
+            for fact, point_fact in candidates
+            if (order[point_fact.lineage], point_fact.sequence) == position
+        ]
+        return _verified(*max(about, key=lambda both: (rank(both[1].level), both[0].time)))
+
+    good = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.INTACT))]
+    restored = [both for both in own if rank(both[1].level) >= max(rank(str(Level.REBUILT)), rank(both[1].wanted))]
+    failures = unresolved_failures(facts)
+    bad = [failures[point.id] for point in points if point.id in failures]
+    drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
+    drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
+    dated = Heads.of([point for point in points if not is_in_future(point.time, now)]).newest
+    return CopyState(
+        point=dated[-1].id if dated else "",
+        newest=dated[-1].time if dated else None,
+        future=tuple((head.id, head.time) for head in heads.newest if is_in_future(head.time, now)),
+        verified=newest_of(good),
+        rebuilt=_verified(*max(restored, key=lambda both: both[0].time)) if restored else None,
+        failed=newest_of(bad),
+        failed_drill=_verified(*drill) if drill and rank(drill[1].level) < rank(drill[1].wanted) else None,
+    )
+
+
+def _verified(fact: Fact, point: PointFact) -> Verified:
+    seconds = None if point.milliseconds is None else point.milliseconds / 1000
+    return Verified(point=point.point, level=point.level, time=fact.time, engine=fact.engine, seconds=seconds)
+
+
+def recent_entries(repository: Repository, cluster: str, now: datetime) -> tuple[Entry, ...]:
+    """The entries of the record that may still count for the verdict; none if the record cannot be read."""
+    try:
+        return read_recent(repository, cluster, now - report_lifetime(timedelta.max))
+    except errors.BackstayError:
+        return ()  # the backups do not depend on the record
+
+
+def newest_time(heads: Heads, now: datetime) -> datetime | None:
+    """The time of the newest point. Points with a time in the future count only if there are no others."""
+    times = [manifest.time for manifest in heads.newest]
+    return max((time for time in times if time <= now), default=max(times, default=None))
+
+
+# --- the newest backups ---
+#
+# Finds the newest backup without reading all manifests.
+#
+# An agent uses this to decide whether a backup is due. The chain of older manifests is not checked here, but by verification.
+
+
+_LOOKED_AT = 1000
+"""How many manifests of a lineage to read at most. The newest ones may belong to maintenance, and not to a backup."""
+
+_NO_HEAD = (*BROKEN, errors.ObjectMissing)
+
+
+@dataclass(frozen=True, slots=True)
+class Heads:
+    """The newest backup of each lineage, oldest first."""
+
+    newest: tuple[Manifest, ...]
+
+    @classmethod
+    def of(cls, points: Sequence[Manifest]) -> Heads:
+        """Select the heads from `points`, which are sorted from old to new."""
+        last = {point.lineage: point for point in points}
+        return cls(tuple(sorted(last.values(), key=lambda manifest: manifest.time)))
+
+    @property
+    def lineages(self) -> frozenset[str]:
+        """The ids of the lineages."""
+        return frozenset(manifest.lineage for manifest in self.newest)
+
+
+def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage: str = "") -> Heads:
+    """Read the newest head of `cluster` (empty for all) that is not after `now`, and those after `now`.
+
+    All lineages are read backwards together, unless one `lineage` is named. So the commits that have followed the end of an old
+    lineage for months are not read.
+    Damaged manifests are skipped. Raises `REPOSITORY_NEWER`, and the store's own errors.
+    """
+    listed = listed_manifests(repository, f"{lineage}/" if lineage else "")
+    ends = (_back_to_head(repository, name, own) for name, own in listed.items())
+    found = []
+    for manifest in heapq.merge(*ends, key=lambda manifest: manifest.time, reverse=True):
+        if manifest.kind == BACKUP and cluster in ("", manifest.cluster):
+            found.append(manifest)
+            if manifest.time <= now:
+                break
+    return Heads(tuple(sorted(found, key=lambda manifest: manifest.time)))
+
+
+def _back_to_head(repository: Repository, lineage: str, sequences: Sequence[int]) -> Iterator[Manifest]:
+    """The maintenance commits at the end of a lineage, the last one first, and then its newest backup."""
+    for sequence in reversed(sequences[-_LOOKED_AT:]):
+        try:
+            manifest = read_manifest(repository, lineage, sequence, None)
+        except _NO_HEAD:
+            continue  # verification reports damage; it must not prevent a new backup
+        if manifest.kind != BACKUP:
+            yield manifest
+        elif is_authorized(repository, manifest):
+            yield manifest
+            return

@@ -1,0 +1,466 @@
+"""One run of the agent: it reads the cluster once and makes every backup that is due. It needs no identity.
+
+    decide    find the copies that are due; a place is asked for its newest backup if this host has no record of it
+    reach     ask the due places first: if none needs a backup, or none answers, the cluster is not read
+    claim     if other hosts back up the cluster too, take the turn, or leave it to one of them
+    read      read the source once, and close the connection to it before anything is sent
+    store     make one backup at every place, independently
+    check     every few hours, verify backups and mark old ones
+
+A failed place is tried again soon. While other places have a fresh backup, it is tried less often, because each try
+reads the cluster. If a place fails, the report has its error, and the run continues.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Generic, TypeVar
+
+from backstay import errors
+from backstay.backups.agent.destination import CheckResult, Copy, OwnMaintenance, Stored, with_vanished_finding
+from backstay.backups.agent.journal import CopyMemory, RunMemory
+from backstay.backups.agent.objectives import LEAST_PATIENCE, Promised
+from backstay.backups.agent.turns import DueBackup, Turns
+from backstay.backups.companions.collect import LACKS
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding, Severity, worst
+from backstay.policy.schedule import NextRun, Run, Why, allowance, exposure, next_run
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.workers import Workers, unexpected
+from backstay.telemetry.log import describe_failure
+
+_log = logging.getLogger(__name__)
+Source = TypeVar("Source")
+_JOINS_EARLY = 10
+"""A copy that is due within a tenth of its interval gets its backup now, together with the others."""
+_SAME_POINT = 20
+"""If the newest backup is later than this host's own by more than a twentieth of the interval, another host made it."""
+_ROUNDS_WITHOUT_OWN = 4
+"""If other hosts make the backups, a host still makes one itself after four times `check_every`, or when each has had a turn."""
+_SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
+"""Errors of one copy that decide the exit status, although other copies succeeded."""
+
+
+@dataclass(frozen=True, slots=True)
+class CopyOutcome:
+    """The result of one copy in this run: its point, or the failure that prevented it.
+
+    `seconds` is the time from the start of reading until the point existed. It does not include waiting for other
+    copies.
+    """
+
+    name: str
+    stored: Stored | None = None
+    failure: errors.BackstayError | None = None
+    check: CheckResult | None = None
+    check_failure: errors.BackstayError | None = None
+    seconds: float = 0.0
+    maintenance: OwnMaintenance | None = None
+
+    @property
+    def findings(self) -> tuple[Finding, ...]:
+        """The findings about the new point, and about the older points that were verified."""
+        parts = (self.stored, self.check, self.maintenance)
+        return tuple(finding for part in parts if part is not None for finding in part.findings)
+
+    @property
+    def later_failures(self) -> tuple[errors.BackstayError, ...]:
+        """The errors of verifying, drilling and deleting."""
+        own = self.maintenance or OwnMaintenance()
+        return tuple(filter(None, (self.check_failure, own.drill_failure, own.delete_failure)))
+
+
+@dataclass(frozen=True, slots=True)
+class AgentReport:
+    """The result of a run. `due` has the reason for each copy that was due. `next_start` is when the next run is due.
+
+    `copies` are all copies of the cluster, including those that were not due.
+    """
+
+    cluster: str
+    started: datetime
+    seconds: float
+    due: Mapping[str, Why]
+    source_failure: errors.BackstayError | None
+    outcomes: tuple[CopyOutcome, ...]
+    next_start: datetime
+    memory: RunMemory
+    copies: tuple[str, ...]
+    turn_of: str = ""
+    """The host to which this run has left a due backup."""
+
+    @property
+    def has_saved(self) -> bool:
+        """Whether any copy got a point."""
+        return any(outcome.stored is not None for outcome in self.outcomes)
+
+    @property
+    def exit_status(self) -> ExitStatus:
+        """The status of the worst failure; 3 if some copies have their point and others do not."""
+        if self.source_failure is not None:
+            return self.source_failure.kind.exit_status
+        failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
+        others = [failure for outcome in self.outcomes for failure in outcome.later_failures]
+        statuses = [failure.kind.exit_status for failure in (*failures, *others)]
+        severity = worst(found for outcome in self.outcomes for found in outcome.findings)
+        if severity is Severity.ERROR:
+            statuses.append(ExitStatus.VERIFICATION_FAILED)
+        for status in _SEVERE:
+            if status in statuses:
+                return status
+        if failures and len(failures) == len(self.copies):
+            return failures[0].kind.exit_status
+        return ExitStatus.WARNINGS if statuses or severity is Severity.WARNING else ExitStatus.OK
+
+
+@dataclass(frozen=True, slots=True)
+class AgentPlan:
+    """The plan of a run at `now`.
+
+    `due` has the copies that would get a point, each with the reason. `timeout` is the longest time to wait for them.
+    """
+
+    now: datetime
+    plans: Mapping[str, NextRun]
+    due: Mapping[str, Why]
+    unreachable: Mapping[str, errors.BackstayError]
+    memory: RunMemory
+    timeout: timedelta
+    turn_of: str = ""
+
+    @property
+    def next_start(self) -> datetime:
+        """When the next run is due."""
+        return min((plan.start for plan in self.plans.values()), default=self.now)
+
+
+class Agent(Generic[Source]):
+    """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done.
+
+    `has_other_history` tells whether the running etcd has left the history of the last backups, which then do not count.
+    `before_work` is called if a backup is due. The copies in `recheck` are checked after their backup, even if no check is due.
+    """
+
+    def __init__(
+        self,
+        promised: Promised,
+        copies: Sequence[Copy[Source]],
+        open_source: Callable[[], AbstractContextManager[Source]],
+        *,
+        clock: Clock,
+        workers: Workers,
+        has_other_history: Callable[[], bool] = lambda: False,
+        before_work: Callable[[], None] = lambda: None,
+        recheck: Collection[str] = (),
+        turns: Turns | None = None,
+    ) -> None:
+        self._turns = turns or Turns(promised, (), workers)
+        self._before_work = before_work
+        self._recheck = recheck
+        self._has_other_history = has_other_history
+        self._promised = promised
+        self._copies = {copy.name: copy for copy in copies}
+        self._open_source = open_source
+        self._clock = clock
+        self._workers = workers
+
+    def plan(self, memory: RunMemory) -> AgentPlan:
+        """Find the copies that are due now. Changes nothing. If `memory` has no run for a place, the place is asked."""
+        now = self._clock.now()
+        memory, unreachable = self._ask_unknown_copies(memory, now)
+        plan = self._decide(memory, now, unreachable)
+        working = [name for name in self._copies if not memory.of(name).failures]  # the others have their own pace
+        if working and self._has_other_history():
+            due = {**plan.due, **dict.fromkeys(working, Why.HISTORY)}
+            return replace(plan, due=due, timeout=self._promised.copy_timeout)
+        return plan
+
+    def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
+        """Make every backup that is due. With `at_once`, every place gets a backup now and verifies its new ones."""
+        began = self._clock.monotonic()
+        plan = self.plan(memory)
+        outcomes: dict[str, CopyOutcome] = {}
+        if at_once or plan.due:
+            self._before_work()
+        if at_once:
+            unverified = {name: replace(plan.memory.of(name), checked=None) for name in self._copies}
+            due = dict.fromkeys(self._copies, Why.REQUESTED)
+            plan = replace(plan, due=due, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
+        elif plan.due and Why.HISTORY not in plan.due.values():
+            plan, outcomes = self._ask_due_copies(plan)
+        for name, why in plan.due.items():
+            _log.info("a backup is due in %s: %s", name, why.value)
+        if not plan.due:
+            _log.info("no backup of %s is due before %s", self._promised.cluster, plan.next_start)
+        memory = plan.memory
+        for name in self._copies:
+            memory = memory.with_copy(name, memory.of(name).until(plan.now))
+        source_failure = None
+        ready = [name for name in plan.due if name not in outcomes]
+        taken = self._clock.now()
+        read_from = self._clock.monotonic()
+        if ready:
+            source_failure = self._back_up(plan, ready, outcomes, taken=taken, began=began, read_from=read_from)
+            memory = replace(memory, source_problem=source_failure.kind.code if source_failure is not None else "")
+        seconds = self._clock.monotonic() - read_from
+        for name in plan.due:
+            remembered = _updated_memory(memory.of(name), outcomes.get(name), source_failure, taken, seconds)
+            memory = memory.with_copy(name, remembered)
+        following = plans_of(self._promised, {name: memory.of(name) for name in self._copies}, self._clock.now())
+        return AgentReport(
+            cluster=self._promised.cluster,
+            started=plan.now,
+            seconds=self._clock.monotonic() - began,
+            due=plan.due,
+            source_failure=source_failure,
+            outcomes=tuple(outcomes[name] for name in plan.due if name in outcomes),
+            next_start=min(planned.start for planned in following.values()),
+            memory=memory,
+            copies=tuple(self._copies),
+            turn_of=plan.turn_of,
+        )
+
+    def _back_up(
+        self,
+        plan: AgentPlan,
+        names: Sequence[str],
+        outcomes: dict[str, CopyOutcome],
+        *,
+        taken: datetime,
+        began: float,
+        read_from: float,
+    ) -> errors.BackstayError | None:
+        """Read the cluster once, store it in these copies, and add their `outcomes`. Returns the error of reading, if any."""
+        try:
+            with self._open_source() as source:
+                saved: dict[str, CopyOutcome] = {}
+                jobs = {
+                    name: self._backup_job(name, source, taken, read_from, plan.memory.of(name), saved)
+                    for name in names
+                }
+                seconds_left = plan.timeout.total_seconds() - (self._clock.monotonic() - began)
+                results = self._workers.work(jobs, max(seconds_left, LEAST_PATIENCE.total_seconds()))
+                for name, result in results.items():
+                    outcomes[name] = _outcome(name, result, saved.get(name))
+        except Exception as defect:
+            _log.info("etcd could not be read: %s", describe_failure(defect))
+            return defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
+        return None
+
+    def _decide(self, memory: RunMemory, now: datetime, unreachable: Mapping[str, errors.BackstayError]) -> AgentPlan:
+        promised = self._promised
+        timeout = self._promised.copy_timeout
+        plans = plans_of(promised, {name: memory.of(name) for name in self._copies}, now)
+        due = {name: plan.why for name, plan in plans.items() if plan.due(now)}
+        until_due = min(
+            (plan.start - now for name, plan in plans.items() if name not in due), default=promised.interval
+        )
+        if any(why is not Why.RETRY for why in due.values()) or (due and until_due < promised.interval / _JOINS_EARLY):
+            # Copies that are due soon join this run. Otherwise the cluster would be read once more for them.
+            joining = [name for name, plan in plans.items() if name not in due and self._joins(name, plan.start - now)]
+            due = {name: due.get(name, Why.INTERVAL) for name in self._copies if name in due or name in joining}
+        elif due:
+            # Waiting for a copy that failed before must not delay the others.
+            timeout = min(timeout, until_due)
+        return AgentPlan(now=now, plans=plans, due=due, unreachable=unreachable, memory=memory, timeout=timeout)
+
+    def _joins(self, name: str, until_due: timedelta) -> bool:
+        """Whether a copy that is due after the time `until_due` already gets its point in this run."""
+        if self._promised.schedule is not None:
+            return False
+        interval = self._promised.interval_of(name)
+        return interval <= self._promised.interval or until_due < interval / _JOINS_EARLY
+
+    def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
+        """Ask the due places for their newest point.
+
+        Returns the plan without the places that another host has served, and the outcomes of places that did not answer.
+        """
+        answers = self._workers.work(
+            {name: self._newest_job(name, plan.now) for name in plan.due}, self._promised.reach.total_seconds()
+        )
+        failed = {
+            name: _failed(name, result) for name, result in answers.items() if isinstance(result, errors.BackstayError)
+        }
+        memory = plan.memory
+        working = (name for name in self._copies if name in answers or not memory.of(name).failures)
+        self._turns.read(name for name in working if name not in failed)
+        newest = {name: answer for name, answer in answers.items() if isinstance(answer, datetime)}
+        for name, answer in newest.items():
+            if self._is_from_other_host(memory.of(name), name, answer, plan.now):
+                _log.info("another host has made a backup in %s at %s", name, answer)
+                memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
+        if memory is not plan.memory:
+            following = self._decide(memory, plan.now, plan.unreachable)
+            plan = replace(following, due={name: why for name, why in following.due.items() if name in plan.due})
+        plan = self._take_turn(plan, newest, failed)
+        return plan, {name: outcome for name, outcome in failed.items() if name in plan.due}
+
+    def _take_turn(self, plan: AgentPlan, newest: Mapping[str, datetime], failed: Collection[str]) -> AgentPlan:
+        """Claim the backups in shared copies, or return the plan without them."""
+        shared = {
+            name: DueBackup(
+                copy=name,
+                after=newest[name],
+                since=plan.plans[name].start,
+                allowance=allowance(plan.memory.of(name).runs, self._promised.rpo, self._promised.timing),
+            )
+            for name in plan.due
+            if name in newest and self._turns.is_shared(name)
+        }
+        if not shared:
+            return plan
+        may_wait = all(self._may_skip(plan.memory.of(name), name, plan.now) for name in shared)
+        if may_wait and any(plan.now < due.after < plan.now + due.allowance for due in shared.values()):
+            host = "another host"  # it has just made the backup, or its clock is ahead
+        else:
+            host = self._turns.take([*shared.values()], plan.now, may_wait=may_wait)
+        if not host:
+            return plan
+        _log.info("it is the turn of %s", host)
+        # That host also meets the failed copies first, and sends the one alert about them.
+        own = {name: why for name, why in plan.due.items() if name not in shared and name not in failed}
+        return replace(plan, due=own, turn_of=host)
+
+    def _may_skip(self, memory: CopyMemory, name: str, now: datetime) -> bool:
+        # Points of other hosts may be false: a thief may have a key, or another cluster may have the same name. So a
+        # host relies on them only after it has made a point itself, and only for a day, or until its own turn.
+        longest = _ROUNDS_WITHOUT_OWN * self._promised.check_every
+        if (hosts := self._turns.hosts(name)) > 1:
+            longest = max(longest, hosts * self._promised.interval_of(name))
+        return memory.own is not None and timedelta(0) <= now - memory.own < longest and self._turns.may_skip(name)
+
+    def _is_from_other_host(self, memory: CopyMemory, name: str, newest: datetime, now: datetime) -> bool:
+        if not self._may_skip(memory, name, now):
+            return False
+        # The time in a file name is rounded to seconds, so our own point may look a little newer.
+        tolerance = self._promised.interval_of(name) / _SAME_POINT
+        return newest <= now and (memory.seen is None or newest - memory.seen > tolerance)
+
+    def _ask_unknown_copies(
+        self, memory: RunMemory, now: datetime
+    ) -> tuple[RunMemory, Mapping[str, errors.BackstayError]]:
+        """Ask the places for which `memory` has no run.
+
+        Returns the completed memory, and the errors of places that did not answer.
+        """
+        unknown = [name for name in self._copies if not memory.of(name).runs]
+        asked = self._workers.work(
+            {name: self._newest_job(name, now) for name in unknown}, self._promised.reach.total_seconds()
+        )
+        unreachable: dict[str, errors.BackstayError] = {}
+        for name, answer in asked.items():
+            if isinstance(answer, errors.BackstayError):
+                unreachable[name] = answer
+            elif answer is not None:
+                memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
+        return memory, unreachable
+
+    def _newest_job(self, name: str, now: datetime) -> Callable[[], datetime | None]:
+        def ask() -> datetime | None:
+            with self._copies[name].open() as opened:
+                return opened.newest(now)
+
+        return ask
+
+    def _backup_job(
+        self,
+        name: str,
+        source: Source,
+        taken: datetime,
+        read_from: float,
+        memory: CopyMemory,
+        saved: dict[str, CopyOutcome],
+    ) -> Callable[[], CopyOutcome]:
+        """The work for one copy.
+
+        It adds the point to `saved` at once, because the later steps may take longer than the caller waits.
+        """
+
+        def back_up() -> CopyOutcome:
+            with self._copies[name].open() as opened:
+                stored = opened.store(source, taken)
+                _log.info("stored %s in %s: %s", stored.point, name, stored.note or f"{stored.bytes} bytes")
+                saved[name] = outcome = CopyOutcome(name, stored, seconds=self._clock.monotonic() - read_from)
+                if not (self._is_check_due(memory, taken) or stored.needs_check or name in self._recheck):
+                    return outcome
+                try:
+                    check = opened.check_and_mark(self._clock.now(), memory.checked)
+                except errors.BackstayError as problem:
+                    _log.info("the check of %s failed: %s", name, describe_failure(problem))
+                    return replace(outcome, check_failure=problem)
+                return replace(outcome, check=with_vanished_finding(check, memory.points))
+
+        return back_up
+
+    def _is_check_due(self, memory: CopyMemory, now: datetime) -> bool:
+        # If `checked` is in the future, the clock was wrong when it was stored.
+        early = timedelta(0) if self._promised.schedule is None else self._promised.check_every / _JOINS_EARLY
+        return (
+            memory.checked is None or memory.checked > now or now - memory.checked >= self._promised.check_every - early
+        )
+
+
+def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime) -> Mapping[str, NextRun]:
+    """The time at which each copy is due."""
+    lost = [exposure(copy.runs, now) for copy in copies.values()]
+    is_fresh = any(age is not None and age <= promised.interval for age in lost)
+    timing = promised.timing
+    if is_fresh:
+        timing = replace(timing, longest_retry=min(promised.catch_up, promised.interval))
+    return {
+        name: next_run(
+            promised.every_of(name),
+            promised.rpo_of(name),
+            copy.runs,
+            now,
+            timing,
+            None if promised.schedule is None else partial(promised.scheduled, name),
+        )
+        for name, copy in copies.items()
+    }
+
+
+def _failed(name: str, problem: errors.BackstayError) -> CopyOutcome:
+    return CopyOutcome(name, failure=problem)
+
+
+def _outcome(name: str, result: CopyOutcome | errors.BackstayError, saved: CopyOutcome | None) -> CopyOutcome:
+    if not isinstance(result, errors.BackstayError):
+        return result
+    return _failed(name, result) if saved is None else replace(saved, check_failure=result)
+
+
+def _updated_memory(
+    memory: CopyMemory,
+    outcome: CopyOutcome | None,
+    source_failure: errors.BackstayError | None,
+    taken: datetime,
+    seconds: float,
+) -> CopyMemory:
+    problem = source_failure if outcome is None else outcome.failure
+    # The duration comes from a monotonic clock, because the system clock may have been set meanwhile.
+    ended = taken + timedelta(seconds=outcome.seconds if outcome is not None and problem is None else seconds)
+    memory = memory.after(Run(taken, ended, good=problem is None), "" if problem is None else problem.kind.code)
+    if problem is None:
+        found = outcome.findings if outcome is not None else ()
+        left_out = tuple((finding.subject, finding.evidence) for finding in found if finding.code in LACKS)
+        memory = replace(memory, own=taken, left_out=left_out)
+    if outcome is None or outcome.check is None:
+        return memory
+    check = outcome.check
+    return replace(
+        memory,
+        checked=taken,
+        levels={**memory.levels, **check.levels},
+        waiting_since=check.waiting_since,
+        points=check.points,
+        disputed=check.disputed,
+        rebuilt_seconds=check.rebuilt_seconds if check.rebuilt_seconds is not None else memory.rebuilt_seconds,
+    )

@@ -1,0 +1,48 @@
+"""Finds archives that have stopped without reporting it, for example because their process has ended."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.status import ARCHIVE_BEHIND, ARCHIVE_PAUSE
+from backstay.backups.archive.status_files import present_problems, read_reports
+from backstay.runtime.workers import outcome
+
+
+def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy], now: datetime) -> Trouble:
+    """The archives that have received nothing for minutes. `state` is the state directory of this host.
+
+    A repository is asked only if this host has no fresh report about it: another host may keep the archive.
+    """
+    reports = read_reports(state, cluster)
+    failing = present_problems(state, cluster, now)
+    found = list[Problem]()
+    unchecked = list(failing)  # an archive that is running sends its own alerts
+    for copy in copies:
+        until = reports[copy.name].until if copy.name in reports else None
+        if copy.name in failing or _is_fresh(until, now):
+            continue
+        end = outcome(partial(_archive_end, copy))
+        if isinstance(end, errors.BackstayError):
+            unchecked.append(copy.name)
+        elif not _is_fresh(end, now):
+            since = (
+                "no change was ever archived" if end is None else f"the last change is from {end:%Y-%m-%d %H:%M} UTC"
+            )
+            found.append(Problem.of_finding(ARCHIVE_BEHIND.at(copy.name, since), copy.name))
+    return Trouble.of(found, unchecked)
+
+
+def _is_fresh(time: datetime | None, now: datetime) -> bool:
+    return time is not None and abs(now - time) <= ARCHIVE_PAUSE
+
+
+def _archive_end(copy: RepositoryCopy) -> datetime | None:
+    with copy.open() as opened:
+        return opened.archived()

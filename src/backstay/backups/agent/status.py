@@ -1,0 +1,675 @@
+"""The one verdict on the backups of a cluster: `judge` turns its promise, its repositories and its record into findings. Pure.
+
+A finding is a *trouble* if backstay.toml promises something that does not hold, and otherwise a note. `status` in all its forms,
+`doctor`, `report`, the console, the metrics and the alerts show these troubles, and judge nothing themselves. A level of
+verification always comes with its date and the programs that reached it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import field, replace
+from datetime import datetime, timedelta
+from pathlib import PurePath
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.agent.destination import POINTS_DISPUTED, CopyState, Verified
+from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
+from backstay.backups.agent.problems import Problem
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.known_values import known
+from backstay.errors.suggest import advice
+from backstay.policy.schedule import Run
+from backstay.policy.three_two_one import CopyStorage, missing
+from backstay.repository.points.name_conflicts import NAME_SHARED
+from backstay.repository.record.entries import OK, RETIRED, Entry, Kind
+from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import span_text
+
+_ADD_MAINTAIN = (
+    "add the line `maintain = true` below [clusters.{}] in backstay.toml. Then `backstay run` makes drills, and "
+    "deletes expired backups. Or let another host do both. On that host, run `backstay admit REPO --maintainer --root-key KIT`, "
+    "and then `backstay run --identity FILE`, where FILE has the private key of the backups"
+)
+_LET_MAINTAIN = _ADD_MAINTAIN.format("NAME")
+_ASK_RUN = (
+    "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"
+)
+_RUN_OR_RETIRE = (
+    "run `backstay run --now --cluster NAME` on the host that makes the backups. If the cluster no longer exists, or has "
+    "another name or repository, end its promise with `backstay retention retire REPO --cluster NAME`"
+)
+REVOKE_SILENT = (
+    "check that host and its timer; if it is gone for good, run `backstay revoke REPO {} --root-key KIT` for each "
+    "repository"
+)
+
+RPO_BREACHED = declare(
+    "rpo-breached",
+    Severity.ERROR,
+    "The newest backup is older than the cluster's backup policy (`tier` in backstay.toml) allows.",
+    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
+    "backup, or prints the error",
+)
+RTO_BREACHED = declare(
+    "rto-breached",
+    Severity.ERROR,
+    "The last drill took longer than the cluster's backup policy (`tier` in backstay.toml) allows.",
+    "run the drill on a faster machine or from a closer repository, or choose a tier in backstay.toml that allows more time",
+)
+RTO_UNMEASURED = declare(
+    "rto-unmeasured",
+    Severity.WARNING,
+    "backstay has no record of a drill, so it does not know how long a restore takes. With a built-in backup policy, "
+    "this finding is a note in the first three days of backups, and then a warning. With a policy of your own ([tiers.NAME] "
+    "in backstay.toml), it is a warning from the start.",
+    _LET_MAINTAIN,
+)
+DRILL_OVERDUE = declare(
+    "drill-overdue",
+    Severity.WARNING,
+    "Backups are being made, but there has been no drill for days.",
+    _LET_MAINTAIN,
+)
+DRILL_FAILED = declare(
+    "drill-failed",
+    Severity.ERROR,
+    "The last drill from one repository has failed. Until a drill passes, backstay's automatic deletion of expired "
+    "backups (`maintain = true` in backstay.toml) pauses in this repository.",
+    "repeat the drill with `backstay verify REPO --level drilled --identity FILE`, which prints what is wrong. With `maintain = "
+    "true`, you can also repeat the drill with `backstay run --now` on the host that makes the backups",
+)
+DELETION_OVERDUE = declare(
+    "deletion-overdue",
+    Severity.WARNING,
+    "Backups expired days ago, and nobody has deleted them. The repository may fill up.",
+    _LET_MAINTAIN,
+)
+BACKUP_LEFT_BEHIND = declare(
+    "backup-left-behind",
+    Severity.NOTE,
+    "The last backup of a host does not expire, because no later backup was compared with it. The host has gone, or has lost "
+    "its state.",
+    "if etcd has lost nothing since that backup, let it expire with `backstay hold remove REPO ID --reason TEXT`",
+)
+BACKUP_IN_FUTURE = declare(
+    "backup-in-future",
+    Severity.WARNING,
+    "The last backup has a time in the future, so its age is unknown. A clock is wrong, or was wrong when the backup was made.",
+    "check the clocks of this host and of the host that makes the backups; then make a new backup, with `backstay run --now`",
+)
+NOTHING_SAVED = declare(
+    "nothing-saved",
+    Severity.ERROR,
+    "backstay found no backup of this cluster in the repositories that it could read.",
+    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
+    "backup, or prints the error",
+)
+COPY_BEHIND = declare(
+    "copy-behind",
+    Severity.WARNING,
+    "One repository does not have the newest backups, which another repository has.",
+    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command sends a new "
+    "backup to the repository, or prints the error",
+)
+COPY_UNREACHABLE = declare(
+    "copy-unreachable",
+    Severity.WARNING,
+    "The backups in one repository could not be read.",
+    "check the location of the repository in backstay.toml, the credentials and the network",
+)
+COPY_TAMPERED = declare(
+    "copy-tampered",
+    Severity.ERROR,
+    "The backups in one repository were damaged, or changed by somebody else: a signature or a hash is wrong, or "
+    "backups that existed before are missing.",
+    "do not restore from this repository; find out who can write to it, or whether a lifecycle rule deletes its files; "
+    "then run `backstay repair REPO`",
+)
+COPIES_MISSING = declare(
+    "copies-missing",
+    Severity.WARNING,
+    "A recommended copy of the backups is missing or out of date. By the 3-2-1 rule, you need two copies beside etcd itself, on "
+    "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
+    "copy that is readable without backstay. This finding is only a note if at least two repositories have up-to-date backups, "
+    "or if backstay.toml names only one.",
+    "add a repository with `backstay config add --to REPO`; if one is out of date, run `backstay run --now --cluster NAME`",
+)
+VERIFICATION_OLD = declare(
+    "verification-old",
+    Severity.WARNING,
+    "In one repository, no backup was verified in the last 30 days.",
+    "run `backstay verify REPO --all --identity FILE`, where FILE has a key that decrypts the backups; then search the log of "
+    "`backstay run` for the reason why the backups were not verified",
+)
+VERIFICATION_FAILED = declare(
+    "verification-failed",
+    Severity.ERROR,
+    "A backup failed a check and has not passed that check since. It may not be possible to restore this backup. A failed "
+    "drill has another code, `drill-failed`.",
+    "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason (FILE has the private key of the "
+    "backups); restore only backups that pass this verification. If files are damaged, run `backstay repair REPO`",
+)
+
+ATTEMPT_FAILED = declare(
+    "attempt-failed",
+    Severity.WARNING,
+    "The last scheduled attempt to make a backup failed. `backstay status` reports an error when the newest backup becomes "
+    "too old.",
+    "run `backstay run --now --cluster NAME`, which tries again at once, and prints the error if it fails",
+)
+
+RUN_KILLED = declare(
+    "run-killed",
+    Severity.WARNING,
+    "A run on this host was killed before it had finished its work.",
+    "if this host was not restarted, read the log of the run: it may need more memory or more time",
+)
+UNIT_FAILED = declare(
+    "unit-failed",
+    Severity.WARNING,
+    "systemd could not start the unit that makes the backups, or has ended it.",
+    "read the reason in the journal of the unit",
+)
+HOST_SILENT = declare(
+    "host-silent",
+    Severity.WARNING,
+    "A host that took turns with this one no longer runs backstay. The other hosts make its backups.",
+    REVOKE_SILENT.format("HOST"),
+)
+TROUBLE_OPEN = declare(
+    "trouble-open",
+    Severity.WARNING,
+    "The last run on a host could not keep a promise of backstay.toml, such as a lock, a recipient or the retention.",
+    "solve the problem that this finding names; `backstay run --now` then shows whether it is over",
+)
+
+ARCHIVE_BEHIND = declare(
+    "archive-behind",
+    Severity.WARNING,
+    "The archive of changes in one repository has received nothing for minutes. If the cluster were lost now, the "
+    "newest changes could be lost too.",
+    "on the host that makes the backups, look at the service that runs `backstay run` or `backstay archive`: "
+    "start the service if it has stopped, otherwise read its log",
+)
+ARCHIVE_FAILING = declare(
+    "archive-failing",
+    Severity.WARNING,
+    "The archive of changes cannot read etcd, or cannot store what it has read. If the cluster were lost now, the newest "
+    "changes could be lost too.",
+    "solve the problem that this finding names; the archive tries again by itself, and continues without a gap if etcd still has "
+    "the changes",
+)
+ARCHIVE_GAP = declare(
+    "archive-gap",
+    Severity.WARNING,
+    "`backstay status` has found that the archive of etcd's changes has a gap, because a file is missing, damaged or forged. "
+    "You cannot restore the moments between that file and the first backup after it. `verify` reports the same fault as "
+    "archive-damaged.",
+    "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
+    "changes, the new backup repairs the gap",
+)
+ARCHIVE_PAUSE = timedelta(minutes=2)
+
+_STATUSES = (
+    (COPY_TAMPERED.code, ExitStatus.TAMPERED),
+    (VERIFICATION_FAILED.code, ExitStatus.VERIFICATION_FAILED),
+    (DRILL_FAILED.code, ExitStatus.VERIFICATION_FAILED),
+    (RPO_BREACHED.code, ExitStatus.NOT_RESTORABLE),
+    (RTO_BREACHED.code, ExitStatus.NOT_RESTORABLE),
+    (NOTHING_SAVED.code, ExitStatus.NOT_RESTORABLE),
+)
+"""The exit status of each finding, the worst first."""
+_WORST_FIRST = (
+    ExitStatus.TAMPERED,
+    ExitStatus.VERIFICATION_FAILED,
+    ExitStatus.NOT_RESTORABLE,
+    ExitStatus.STORAGE,
+    ExitStatus.WARNINGS,
+    ExitStatus.OK,
+)
+_OF_ONE_REPOSITORY = (COPY_BEHIND.code, COPY_TAMPERED.code, COPY_UNREACHABLE.code)
+_REPOSITORY = "repository"
+ENOUGH_COPIES = 2
+"""With this many up-to-date copies, no single failure loses the backups."""
+
+
+@dataclass(frozen=True, slots=True)
+class FailedAttempts:
+    """The runs that have failed since the last backup. `time`, the error `code` and `host` are those of the last run."""
+
+    count: int
+    time: datetime
+    code: str
+    host: str = ""
+    """Empty for this host."""
+
+
+@dataclass(frozen=True, slots=True)
+class HostState:
+    """What this host knows, and no repository shows: the `problems` of its runs, and the files that its backups are `lacking`."""
+
+    problems: tuple[Problem, ...] = ()
+    lacking: tuple[Finding, ...] = ()
+    is_running: bool = False
+
+
+class Cause(NamedTuple):
+    """The code of the error or finding behind a trouble that only a `host` could see; that is empty for this host."""
+
+    code: str
+    host: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class CopyStatus:
+    """One copy: its state, or the error if it could not be read. `location` comes from the configuration."""
+
+    name: str
+    form: str
+    location: str
+    place: CopyStorage
+    state: CopyState | None
+    failure: errors.BackstayError | None = None
+    attempts: FailedAttempts | None = None
+    """None if the last run of this host succeeded, or if the copy has received a backup since then."""
+    runs: tuple[Run, ...] = ()
+    """The last runs of this host, the newest first."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatus:
+    """One cluster. `promised` is None without a configuration. `next_start` is when the next run is due."""
+
+    cluster: str
+    now: datetime
+    promised: Promised | None
+    copies: tuple[CopyStatus, ...]
+    next_start: datetime | None
+    missing: tuple[str, ...]
+    findings: tuple[Finding, ...]
+    is_running: bool = False
+    """Whether a run on this host is making a backup now."""
+    rpo: timedelta | None = None
+    """That of `promised`. Without a configuration, the last one in the record."""
+    causes: Mapping[Finding, Cause] = field(default_factory=dict)
+    retired: Entry | None = None
+    """The entry of the record with which the promise to this cluster has ended, unless backups have followed it."""
+    config: str = ""
+    """The configuration file of this cluster, if another file in the same list has a cluster of the same name."""
+
+    @property
+    def label(self) -> str:
+        """The name that tells this cluster from the others in a list."""
+        return f"{self.cluster} ({PurePath(self.config).name})" if self.config else self.cluster
+
+    @property
+    def troubles(self) -> tuple[Finding, ...]:
+        """The findings that rule out OK, the most urgent first."""
+
+        def urgency(finding: Finding) -> tuple[bool, Severity, bool]:
+            is_loss = finding.code == HISTORY_BREAK.code and not isinstance(finding, Suspicion)
+            return is_loss, finding.severity, finding.code in (HISTORY_BREAK.code, ATTEMPT_FAILED.code)
+
+        troubles = (finding for finding in self.findings if finding.severity > Severity.NOTE)
+        return tuple(sorted(troubles, key=urgency, reverse=True))
+
+    @property
+    def sort_key(self) -> tuple[int, int, float, str]:
+        """Puts the worst cluster first. Lost data is worse than a late backup, and of two late ones the older is worse."""
+        rank = _WORST_FIRST.index(self.exit_status)
+        has_break = any(finding.code == HISTORY_BREAK.code for finding in self.findings)
+        newest = self.newest.timestamp() if self.troubles and self.newest is not None else 0.0
+        return 0 if has_break and rank else min(rank, 1), rank, newest, self.label
+
+    def repository_of(self, finding: Finding) -> str:
+        """The name of the copy that `finding` is about; empty if it is about the cluster."""
+        return finding.subject if any(copy.name == finding.subject for copy in self.copies) else ""
+
+    @property
+    def newest(self) -> datetime | None:
+        """The time of the newest point of all copies."""
+        return _newest(self.copies)
+
+    @property
+    def breaks(self) -> tuple[Finding, ...]:
+        """The breaks about which nobody has decided. They are shown before everything else."""
+        return tuple(finding for copy in self.copies if copy.state is not None for finding in copy.state.breaks)
+
+    @property
+    def archived(self) -> datetime | None:
+        """The archive of some copy restores every change up to this time; None without an archive."""
+        return max((copy.state.archived for copy in self.copies if copy.state and copy.state.archived), default=None)
+
+    @property
+    def lost_now(self) -> timedelta | None:
+        """The time since the newest backup or archived change, whose writes a lost cluster would cost; None without a backup."""
+        if self.newest is None:
+            return None
+        if self.archived is None or self.archived - self.now > ARCHIVE_PAUSE:
+            return self.now - min(self.newest, self.now)
+        return self.now - min(max(self.newest, self.archived), self.now)
+
+    @property
+    def rebuilt(self) -> Verified | None:
+        """The newest complete rebuild of a backup, with its duration."""
+        found = [
+            copy.state.rebuilt for copy in self.copies if copy.state is not None and copy.state.rebuilt is not None
+        ]
+        return max(found, key=lambda verified: verified.time, default=None)
+
+    @property
+    def exit_status(self) -> ExitStatus:
+        """The status of the worst finding."""
+        codes = {finding.code for finding in self.findings}
+        if self.copies and all(copy.state is None for copy in self.copies) and COPY_TAMPERED.code not in codes:
+            return ExitStatus.STORAGE
+        for code, status in _STATUSES:
+            if code in codes:
+                return status
+        return (
+            ExitStatus.WARNINGS if any(finding.severity > Severity.NOTE for finding in self.findings) else ExitStatus.OK
+        )
+
+
+def worst_status(clusters: Iterable[ClusterStatus]) -> ExitStatus:
+    """The exit status for several clusters."""
+    return min((cluster.exit_status for cluster in clusters), key=_WORST_FIRST.index, default=ExitStatus.OK)
+
+
+def judge(
+    cluster: str,
+    promised: Promised | None,
+    copies: Sequence[CopyStatus],
+    now: datetime,
+    next_start: datetime | None = None,
+    host: HostState | None = None,
+) -> ClusterStatus:
+    """Compare the state of `copies` with the promise. Without a configuration, the record supplies the RPO."""
+    host = host or HostState()
+    recent = {entry for copy in copies if copy.state is not None for entry in copy.state.recent}
+    entries = sorted(recent, key=lambda entry: (entry.time, entry.host))
+    recorded_rpo = next((entry.promise.rpo for entry in reversed(entries) if entry.promise is not None), None)
+    retired = _retirement(entries, _newest(copies)) if promised is None else None
+    rpo = promised.rpo if promised is not None else None if retired else recorded_rpo
+    valid = [entry for entry in entries if rpo is not None and abs(now - entry.time) <= report_lifetime(rpo)]
+    status = ClusterStatus(
+        cluster=cluster,
+        now=now,
+        promised=promised,
+        copies=tuple(_with_recorded_attempts(copy, valid) for copy in copies),
+        next_start=next_start,
+        missing=() if promised is None else missing_now(promised, copies),
+        findings=(),
+        is_running=host.is_running,
+        rpo=rpo,
+        retired=retired,
+    )
+    first = next((copy.name for copy in copies if copy.form == _REPOSITORY), "")
+    with known(cluster=cluster, repository=first):
+        attempts = _attempt_findings(status.copies)
+        of_hosts = _host_findings(cluster, host, valid) | _unread_findings(copies, valid)
+        findings = (*_storage_findings(status), *attempts, *of_hosts)
+    return replace(status, findings=findings, causes={**attempts, **of_hosts})
+
+
+def future_finding(place: str, backup: str, time: datetime, now: datetime) -> Finding:
+    """The finding about a backup whose `time` is after `now`."""
+    return BACKUP_IN_FUTURE.at(
+        place, f"{backup} is dated {span_text(time - now, units=1)} in the future, so its age is unknown"
+    )
+
+
+def _retirement(entries: Sequence[Entry], newest: datetime | None) -> Entry | None:
+    last = next((entry for entry in reversed(entries) if entry.kind is Kind.VERDICT), None)
+    return last if last is not None and last.result == RETIRED and (newest is None or newest <= last.time) else None
+
+
+def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> dict[Finding, Cause]:
+    """What the last run has recorded about the promised repositories that were not read now, as when the user has named one."""
+    last = next((entry for entry in reversed(entries) if entry.promise is not None), None)
+    if last is None or last.promise is None or len(last.promise.repositories) < ENOUGH_COPIES:
+        return {}
+    if any(copy.place.system for copy in copies):  # backstay.toml describes them, and has the promise of today
+        return {}
+    own = (trouble for trouble in last.troubles if trouble.repository and trouble.code in _OF_ONE_REPOSITORY)
+    return {
+        _recorded_finding(last, trouble.repository, trouble.code): Cause(trouble.code, last.host) for trouble in own
+    }
+
+
+def _recorded_finding(verdict: Entry, subject: str, code: str) -> Finding:
+    evidence = f"{verdict.host} reported `{code}` at {verdict.time:%Y-%m-%d %H:%M} UTC"
+    return TROUBLE_OPEN.at(
+        subject, evidence, remedy=advice("run `backstay status` on {}, which shows the details", verdict.host)
+    )
+
+
+def _storage_findings(status: ClusterStatus) -> list[Finding]:
+    cluster, promised, copies, now = status.cluster, status.promised, status.copies, status.now
+    found = [finding for copy in copies if copy.state is not None for finding in copy.state.breaks]
+    newest = _newest(copies)
+    for copy in copies:
+        with known(repository=copy.name if copy.form == _REPOSITORY else ""):
+            found += _copy_findings(copy, promised, newest, now)
+    states = [copy.state for copy in copies if copy.state is not None]
+    if newest is None and states and not any(state.future for state in states) and status.retired is None:
+        read = [copy.name for copy in copies if copy.state is not None]
+        where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
+        found.append(NOTHING_SAVED.at(cluster, f"there is no backup {where}"))
+    found += _rpo_findings(status)
+    if promised is not None:
+        found += [*_drill_findings(status, promised), *_copies_missing(status, promised)]
+    return found
+
+
+def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
+    if not status.missing:
+        return []
+    if len(status.copies) < ENOUGH_COPIES:  # backstay.toml promises no second one
+        return [_as_note_if(COPIES_MISSING.at(status.cluster, "there is only one repository"), is_advice=True)]
+    is_safe = sum(_keeps_up(copy, promised, status.newest) for copy in status.copies) >= ENOUGH_COPIES
+    evidence = f"missing: {'; '.join(status.missing)}" if is_safe else "fewer than two repositories are up to date"
+    return [_as_note_if(COPIES_MISSING.at(status.cluster, evidence), is_advice=is_safe)]
+
+
+def _host_findings(cluster: str, host: HostState, entries: Sequence[Entry]) -> dict[Finding, Cause]:
+    """What this host knows, and what each other host has recorded with its last verdict."""
+    findings = {finding: Cause(finding.code) for finding in host.lacking}
+    for problem in host.problems:
+        findings[TROUBLE_OPEN.at(problem.copy or cluster, problem.evidence, remedy=problem.remedy)] = Cause(
+            problem.code
+        )
+    seen = {(problem.copy, problem.code) for problem in host.problems} | {
+        ("", finding.code) for finding in host.lacking
+    }
+    for verdict in {entry.host: entry for entry in entries if entry.kind is Kind.VERDICT}.values():
+        for trouble in verdict.troubles:
+            if (
+                trouble.cause
+                and trouble.code != ATTEMPT_FAILED.code
+                and (trouble.repository, trouble.cause) not in seen
+            ):
+                seen.add((trouble.repository, trouble.cause))
+                finding = _recorded_finding(verdict, trouble.repository or cluster, trouble.cause)
+                findings[finding] = Cause(trouble.cause, verdict.host)
+    return findings
+
+
+def _with_recorded_attempts(copy: CopyStatus, entries: Sequence[Entry]) -> CopyStatus:
+    """`copy` with the runs of other hosts that have failed since its newest backup."""
+    if copy.attempts is not None or copy.state is None:
+        return copy
+    own = (entry for entry in entries if entry.kind is Kind.BACKUP and entry.repository == copy.name)
+    newest = copy.state.newest
+    failed = [entry for entry in own if entry.result != OK and (newest is None or entry.time > newest)]
+    if not failed:
+        return copy
+    last = failed[-1]
+    return replace(copy, attempts=FailedAttempts(count=len(failed), time=last.time, code=last.result, host=last.host))
+
+
+def _attempt_findings(copies: Sequence[CopyStatus]) -> dict[Finding, Cause]:
+    return {
+        _attempts_finding(copy, copy.attempts): Cause(copy.attempts.code, copy.attempts.host)
+        for copy in copies
+        if copy.attempts is not None
+    }
+
+
+def _attempts_finding(copy: CopyStatus, attempts: FailedAttempts) -> Finding:
+    kind = errors.catalogue().get(attempts.code)
+    where = f" on {attempts.host}" if attempts.host else ""
+    evidence = f"the last backup failed{where} at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
+    if attempts.count > 1:
+        evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
+    again = "run `backstay run --now --cluster NAME` to try again and see the details. {}"
+    if kind is errors.ENDPOINT_UNREACHABLE:
+        again = "run `sudo backstay doctor` on etcd's host, and then `backstay run --now --cluster NAME`. {}"
+    remedy = _absence_remedy(copy) or ("" if kind is None else advice(again, kind.meaning))
+    return ATTEMPT_FAILED.at(copy.name, evidence, remedy=remedy)
+
+
+def _absence_remedy(copy: CopyStatus) -> str:
+    """What to do about a repository that is missing or refuses access, such as mounting it or using sudo; else empty."""
+    is_plain = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent | errors.StorageDenied)
+    return copy.failure.next_step if copy.failure is not None and is_plain else ""
+
+
+def _as_note_if(finding: Finding, *, is_advice: bool) -> Finding:
+    """The finding, as a note if it is only advice. A note does not change the exit status."""
+    return replace(finding, severity=Severity.NOTE) if is_advice else finding
+
+
+def missing_now(promised: Promised, copies: Sequence[CopyStatus]) -> tuple[str, ...]:
+    """The requirements of the 3-2-1 rule that the reachable, up-to-date copies do not meet."""
+    newest = _newest(copies)
+    return missing(promised.site, [copy.place for copy in copies if _keeps_up(copy, promised, newest)])
+
+
+def _newest(copies: Sequence[CopyStatus]) -> datetime | None:
+    times = [copy.state.newest for copy in copies if copy.state is not None and copy.state.newest is not None]
+    return max(times, default=None)
+
+
+def _keeps_up(copy: CopyStatus, promised: Promised, newest: datetime | None) -> bool:
+    return is_current(copy.state.newest if copy.state is not None else None, newest, promised.tolerance_of(copy.name))
+
+
+def is_current(own: datetime | None, newest: datetime | None, interval: timedelta) -> bool:
+    """Whether a copy is up to date: its newest point (`own`) is less than an `interval` older than the `newest` of all copies."""
+    return own is not None and newest is not None and newest - own < interval
+
+
+def _copy_findings(
+    copy: CopyStatus, promised: Promised | None, newest: datetime | None, now: datetime
+) -> list[Finding]:
+    if copy.failure is not None:
+        tampered = copy.failure.kind.exit_status in (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
+        if tampered:
+            return [COPY_TAMPERED.at(copy.name, str(copy.failure))]
+        return [COPY_UNREACHABLE.at(copy.name, str(copy.failure), remedy=_absence_remedy(copy))]
+    state = copy.state
+    assert state is not None
+    found = [*state.gaps, *(future_finding(copy.name, f"the backup {name}", time, now) for name, time in state.future)]
+    if state.disputed:
+        found.append(
+            POINTS_DISPUTED.at(
+                copy.name, f"backups marked or listed as deleted: {state.disputed}; other backups: {state.points}"
+            )
+        )
+    if state.name_conflict:
+        found.append(NAME_SHARED.at(copy.name, state.name_conflict))
+    if state.failed is not None:
+        found.append(
+            VERIFICATION_FAILED.at(
+                copy.name,
+                f"highest verification level that the backup {state.failed.point} passed: {state.failed.level}",
+            )
+        )
+    elif state.damaged:
+        evidence = f"backups with a damaged file: {len(state.damaged)}; the newest of them is {state.damaged[-1]}"
+        found.append(VERIFICATION_FAILED.at(copy.name, evidence))
+    if state.failed_drill is not None:
+        drill = state.failed_drill
+        found.append(
+            DRILL_FAILED.at(copy.name, f"the backup {drill.point} failed on {drill.time:%Y-%m-%d}, with {drill.engine}")
+        )
+    for point, sentence in state.left_behind:
+        remedy = "if etcd has lost nothing since then, let it expire with `backstay hold remove REPO {} --reason TEXT`"
+        found.append(BACKUP_LEFT_BEHIND.at(copy.name, sentence, remedy=advice(remedy, point)))
+    if state.archive_gap:
+        found.append(ARCHIVE_GAP.at(copy.name, state.archive_gap))
+    if state.archived is not None and state.archived - now > ARCHIVE_PAUSE:
+        ahead = (
+            f"the newest archived second lies {span_text(state.archived - now)} in the future, so its age is unknown"
+        )
+        found.append(ARCHIVE_BEHIND.at(copy.name, ahead, remedy="correct the clock of the host that keeps the archive"))
+    if promised is None or newest is None:
+        return found
+    if state.overdue:
+        evidence = f"expired backups that still exist: {state.overdue}"
+        found.append(DELETION_OVERDUE.at(copy.name, evidence, remedy=_remedy(promised)))
+    if not _keeps_up(copy, promised, newest):
+        since = (
+            "there is no backup"
+            if state.newest is None
+            else f"the newest backup is {span_text(newest - state.newest)} older than in another repository"
+        )
+        found.append(COPY_BEHIND.at(copy.name, since))
+    if promised.has_archive and copy.form == _REPOSITORY:
+        if state.archive_problem:
+            found.append(ARCHIVE_FAILING.at(copy.name, state.archive_problem))
+        elif state.archived is None:
+            found.append(ARCHIVE_BEHIND.at(copy.name, "no changes were ever archived"))
+        elif now - state.archived > ARCHIVE_PAUSE:
+            found.append(
+                ARCHIVE_BEHIND.at(copy.name, f"the newest archived second was {span_text(now - state.archived)} ago")
+            )
+    if state.newest is not None and (state.verified is None or now - state.verified.time > promised.verified_within):
+        last = "never verified" if state.verified is None else f"last verified on {state.verified.time:%Y-%m-%d}"
+        found.append(VERIFICATION_OLD.at(copy.name, last))
+    return found
+
+
+def _rpo_findings(status: ClusterStatus) -> list[Finding]:
+    lost, rpo = status.lost_now, status.rpo
+    # The tier promises backups, so a fresh archive does not excuse missing ones.
+    if rpo is None or lost is None or status.newest is None or (age := status.now - status.newest) <= rpo:
+        return []
+    what = f"the writes of {span_text(lost)} would be lost"
+    if lost <= rpo:
+        what = f"only the archive has the writes of the last {span_text(age)}"
+    remedy = advice(_RUN_OR_RETIRE) if status.promised is None else ""
+    return [RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(rpo)}", remedy=remedy)]
+
+
+def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
+    found: list[Finding] = []
+    rebuilt = status.rebuilt
+    patience = OVERDUE_AFTER * promised.rebuild_every
+    if rebuilt is None or rebuilt.seconds is None:
+        if status.newest is not None:
+            states = [copy.state for copy in status.copies if copy.state is not None]
+            first = min((state.oldest for state in states if state.oldest is not None), default=None)
+            is_new = first is not None and status.now - first <= patience
+            unmeasured = RTO_UNMEASURED.at(
+                status.cluster, "no drill has restored a backup yet", remedy=_remedy(promised)
+            )
+            found.append(_as_note_if(unmeasured, is_advice=is_new and not promised.is_own_tier))
+    elif rebuilt.seconds > promised.rto.total_seconds():
+        took = span_text(timedelta(seconds=rebuilt.seconds))
+        evidence = f"{rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}, the limit is {span_text(promised.rto)}"
+        found.append(RTO_BREACHED.at(status.cluster, evidence))
+    if rebuilt is not None and status.newest is not None and status.newest - rebuilt.time > patience + promised.every:
+        evidence = f"the last drill was on {rebuilt.time:%Y-%m-%d}"
+        found.append(DRILL_OVERDUE.at(status.cluster, evidence, remedy=_remedy(promised)))
+    return found
+
+
+def _remedy(promised: Promised) -> str:
+    """What to do if nobody drills or deletes."""
+    return advice(_ASK_RUN) if promised.maintains else advice(_ADD_MAINTAIN, promised.cluster)

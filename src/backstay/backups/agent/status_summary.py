@@ -1,0 +1,79 @@
+"""The verdict in a few words, for lists of clusters: on a terminal, in the console and in reports."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from backstay import errors
+from backstay.backups.agent import status as verdict
+from backstay.backups.agent.destination import POINTS_DISPUTED
+from backstay.backups.agent.status import ClusterStatus
+from backstay.history.findings import BACKUP_UNCOMPARED
+from backstay.repository.points.name_conflicts import NAME_SHARED
+from backstay.repository.record.entries import Entry
+from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
+from backstay.text.plural import plural
+from backstay.text.times import day_text, moment_text
+
+_PHRASES = {
+    HISTORY_BREAK.code: "etcd has lost data",
+    BACKUP_UNCOMPARED.code: "a backup in {} was not compared with the later ones",
+    verdict.BACKUP_IN_FUTURE.code: "the last backup in {} is dated in the future",
+    NAME_SHARED.code: "two clusters have this name in {}",
+    POINTS_DISPUTED.code: "backups in {} were wrongly marked for deletion",
+    verdict.ARCHIVE_BEHIND.code: "the archive in {} is behind",
+    verdict.ARCHIVE_FAILING.code: "the archive in {} fails",
+    verdict.ARCHIVE_GAP.code: "the archive in {} has a gap",
+    verdict.ATTEMPT_FAILED.code: "the last attempt failed",
+    verdict.COPY_BEHIND.code: "{} lacks the newest backup",
+    verdict.COPY_TAMPERED.code: "{} is damaged, or was changed",
+    verdict.DELETION_OVERDUE.code: "nobody deletes the expired backups in {}",
+    verdict.DRILL_FAILED.code: "the last drill from {} failed",
+    verdict.DRILL_OVERDUE.code: "the drills have stopped",
+    verdict.NOTHING_SAVED.code: "there is no backup",
+    verdict.RTO_BREACHED.code: "a restore takes longer than promised",
+    verdict.RTO_UNMEASURED.code: "no drill has restored a backup",
+    verdict.VERIFICATION_FAILED.code: "a backup in {} is damaged",
+    verdict.VERIFICATION_OLD.code: "the backups in {} are not verified",
+}
+
+
+def summary(status: ClusterStatus) -> str:
+    """The most urgent trouble; empty if there is none."""
+    if not status.troubles:
+        return ""
+    worst = status.troubles[0]
+    if isinstance(worst, Suspicion):
+        return "many keys are gone"
+    if worst.code == verdict.RPO_BREACHED.code and status.newest is not None:
+        is_today = status.newest.date() == status.now.date()
+        return f"no backup since {(moment_text if is_today else day_text)(status.newest, status.now)}"
+    copy = next((copy for copy in status.copies if copy.name == worst.subject), None)
+    if copy is not None and copy.failure is not None and worst.code != verdict.COPY_TAMPERED.code:
+        is_absent = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
+        question = f": is {copy.location} mounted?" if is_absent and copy.location.startswith("/") else ""
+        return f"{copy.name} cannot be reached{question}"
+    return trouble_phrase(worst.code, worst.subject) or worst.sentence
+
+
+def trouble_phrase(code: str, subject: str) -> str:
+    """The trouble with this code in a few words; empty if only its evidence describes it."""
+    return _PHRASES.get(code, "").format(subject)
+
+
+def retirement_text(retired: Entry, now: datetime) -> str:
+    """How the promise to a cluster has ended."""
+    return f"{f'renamed to {retired.subject}' if retired.subject else 'retired'} on {day_text(retired.time, now)}"
+
+
+def headline(troubled: int, clusters: int) -> str:
+    """The first sentence about several clusters, without a full stop."""
+    if not troubled:
+        return f"All {clusters} clusters are OK"
+    return f"{troubled} of {clusters} clusters {plural(troubled, 'needs', 'need')} you"
+
+
+def worst_first(clusters: Sequence[ClusterStatus]) -> list[ClusterStatus]:
+    """The order of every list of clusters."""
+    return sorted(clusters, key=lambda cluster: cluster.sort_key)

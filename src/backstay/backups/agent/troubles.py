@@ -1,0 +1,288 @@
+"""Whatever backstay.toml promises and a run could not keep is a trouble. It shows in `status` and the metrics, and causes alerts.
+
+The functions `of_...` find the troubles of one topic of `alerts` in the report of a run, or in the verdict after it. None means
+that the run has no news.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent import status as verdict
+from backstay.backups.agent.alerts import (
+    BACKUPS,
+    BREAKS,
+    CHECKS,
+    HOSTS,
+    MAINTENANCE,
+    PROMISES,
+    RETENTION,
+    Topic,
+    open_problems,
+)
+from backstay.backups.agent.destination import POINTS_DISPUTED, POINTS_VANISHED
+from backstay.backups.agent.maintainer import MaintenanceReport
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.scheduled_retention import RETENTION_WAITS
+from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
+from backstay.backups.agent.status import (
+    HOST_SILENT,
+    REVOKE_SILENT,
+    RTO_BREACHED,
+    RUN_KILLED,
+    TROUBLE_OPEN,
+    UNIT_FAILED,
+    ClusterStatus,
+)
+from backstay.backups.companions.collect import LACKS
+from backstay.backups.create.create import SLOT_MISSING
+from backstay.backups.retention.object_lock import NOT_LOCKED
+from backstay.backups.retention.sweep import DELETION_REFUSED
+from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import advice
+from backstay.repository.notes.turns import Heartbeat
+from backstay.repository.retention.break_holds import HISTORY_BREAK
+from backstay.snapshot.verify import Level
+from backstay.text.values import span_text
+
+Problems = Iterator[Problem]
+_OF_RETENTION = frozenset(kind.code for kind in (DELETION_REFUSED, RETENTION_WAITS, POINTS_DISPUTED, POINTS_VANISHED))
+_OF_PROMISES = frozenset((SLOT_MISSING.code, NOT_LOCKED.code, STORE_EXPIRES_OBJECTS.code, *LACKS))
+"""Warnings about a backup that exists, but lacks something."""
+INTERRUPTED = "interrupted"
+"""The code of a run that has ended during its maintenance."""
+_WITH_OWN_TOPIC = frozenset(
+    kind.code
+    for kind in (HISTORY_BREAK, TROUBLE_OPEN, verdict.ATTEMPT_FAILED, verdict.ARCHIVE_BEHIND, verdict.ARCHIVE_FAILING)
+)
+_OF_FAILED_CHECKS = (
+    verdict.COPY_TAMPERED,
+    verdict.DELETION_OVERDUE,
+    verdict.DRILL_FAILED,
+    verdict.DRILL_OVERDUE,
+    verdict.RTO_UNMEASURED,
+    verdict.VERIFICATION_FAILED,
+    verdict.VERIFICATION_OLD,
+)
+_EXPLAINED_BY = {
+    CHECKS: {kind.code for kind in _OF_FAILED_CHECKS},
+    MAINTENANCE: {kind.code for kind in _OF_FAILED_CHECKS},
+    PROMISES: {RTO_BREACHED.code, *LACKS},
+    RETENTION: {POINTS_DISPUTED.code, verdict.DELETION_OVERDUE.code},
+}
+"""The troubles of the verdict that an open alert of another topic explains. One about failing backups explains all."""
+
+
+def of_backups(report: AgentReport) -> Trouble | None:
+    """The backups that a run could not make."""
+
+    def problems() -> Problems:
+        if report.source_failure is not None:
+            problem = Problem.of_error(report.source_failure)
+            yield replace(problem, evidence=f"etcd could not be read: {problem.evidence}")
+        for outcome in report.outcomes:
+            yield from _error_problems(outcome.name, outcome.failure)
+            yield from _finding_problems(outcome.name, _errors(outcome.stored.findings if outcome.stored else ()))
+
+    tried = {outcome.name for outcome in report.outcomes}
+    return Trouble.of(problems(), (name for name in report.copies if name not in tried)) if report.due else None
+
+
+def of_breaks(report: AgentReport) -> Trouble | None:
+    """The breaks about which nobody has decided."""
+
+    def problems(outcome: CopyOutcome) -> Problems:
+        yield from _finding_problems(
+            outcome.name, (found for found in outcome.findings if found.code == HISTORY_BREAK.code)
+        )
+
+    return _of_copies(report, problems, lambda outcome: outcome.stored is not None)
+
+
+def of_promises(report: AgentReport, promised: Promised) -> Trouble | None:
+    """What the new backups lack, and drills that took too long."""
+    drills = ((report.memory.of(name).levels.get(str(Level.REBUILT)), name) for name in report.copies)
+    _, drilled_last = max(((time, name) for time, name in drills if time is not None), default=(None, ""))
+
+    def problems(outcome: CopyOutcome) -> Problems:
+        yield from _finding_problems(outcome.name, _broken_promises(outcome.findings))
+        if outcome.name == drilled_last:  # as in the verdict, the newest drill counts
+            seconds = report.memory.of(outcome.name).rebuilt_seconds
+            yield from _finding_problems(outcome.name, _slow_restore(seconds, promised))
+
+    return _of_copies(report, problems, lambda outcome: outcome.stored is not None)
+
+
+def _broken_promises(findings: Iterable[Finding]) -> Iterable[Finding]:
+    return dict.fromkeys(
+        found for found in findings if found.code in _OF_PROMISES and found.severity is Severity.WARNING
+    )
+
+
+def _slow_restore(seconds: float | None, promised: Promised) -> Iterator[Finding]:
+    if seconds is not None and seconds > promised.rto.total_seconds():
+        yield RTO_BREACHED.at(
+            promised.cluster, f"a restore took {seconds:.0f} s, the tier allows {span_text(promised.rto)}"
+        )
+
+
+def of_checks(report: AgentReport) -> Trouble | None:
+    """The verifications and drills that have failed."""
+
+    def problems(outcome: CopyOutcome) -> Problems:
+        yield from _error_problems(outcome.name, outcome.check_failure)
+        yield from _finding_problems(outcome.name, _errors(outcome.check.findings if outcome.check else ()))
+        if outcome.maintenance is not None:
+            yield from _error_problems(outcome.name, outcome.maintenance.drill_failure)
+            yield from _finding_problems(outcome.name, _errors(outcome.maintenance.findings))
+
+    return _of_copies(report, problems, lambda outcome: bool(outcome.check or outcome.check_failure))
+
+
+def of_retention(report: AgentReport) -> Trouble | None:
+    """Why expired backups stay, and backups that leave although they should stay."""
+
+    def problems(outcome: CopyOutcome) -> Problems:
+        yield from _finding_problems(outcome.name, (found for found in outcome.findings if found.code in _OF_RETENTION))
+        yield from _error_problems(outcome.name, outcome.maintenance.delete_failure if outcome.maintenance else None)
+
+    return _of_copies(report, problems, lambda outcome: outcome.check is not None)
+
+
+def of_maintenance(report: MaintenanceReport) -> Trouble:
+    """What a maintainer could not do, or has found."""
+
+    def problems() -> Problems:
+        for outcome in report.outcomes:
+            yield from _finding_problems(outcome.name, _errors(outcome.result.findings if outcome.result else ()))
+            yield from _finding_problems(
+                outcome.name, _broken_promises(outcome.result.findings if outcome.result else ())
+            )
+            findings = outcome.result.findings if outcome.result else ()
+            yield from _finding_problems(outcome.name, (one for one in findings if one.code == DELETION_REFUSED.code))
+            yield from _error_problems(outcome.name, outcome.failure)
+
+    return Trouble.of(problems())
+
+
+def of_error(problem: errors.BackstayError) -> Trouble:
+    """The trouble of a run that `problem` has ended."""
+    return Trouble.of([Problem.of_error(problem)])
+
+
+def of_failed_run(finding: Finding, copies: Iterable[str]) -> Trouble:
+    """The trouble of a run that could not report anything about the `copies`."""
+    return Trouble.of([Problem(code=finding.code, evidence=finding.evidence, remedy=finding.remedy)], copies)
+
+
+def of_interruption(copies: Iterable[str]) -> Trouble:
+    """The trouble of a run that has ended during its maintenance."""
+    evidence = "the run ended during its drill or while it deleted old backups"
+    return Trouble.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
+
+
+def of_silent_hosts(heartbeats: Iterable[Heartbeat]) -> Trouble:
+    """The trouble with the hosts that have sent no heartbeat after these."""
+
+    def problem(last: Heartbeat) -> Problem:
+        evidence = f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC"
+        return Problem(code=HOST_SILENT.code, evidence=evidence, remedy=advice(REVOKE_SILENT, last.host))
+
+    return Trouble.of(map(problem, heartbeats))
+
+
+def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Collection[str]) -> Trouble:
+    """The troubles of the verdict that no other alert covers. Those whose keys are in `told` stay until they end."""
+    is_failing = BACKUPS in open_topics or any(copy.attempts is not None for copy in status.copies)
+    explained = {code for topic in open_topics for code in _EXPLAINED_BY.get(topic, ())}
+    return Trouble.of(
+        problem
+        for problem in problems_of(status)
+        if problem.code not in _WITH_OWN_TOPIC
+        and (problem.key in told or not (is_failing or problem.code in explained))
+    )
+
+
+def of_held_breaks(status: ClusterStatus) -> Trouble:
+    """The breaks in the verdict. Since the last backup, another host may have found one, or a person may have accepted one."""
+    breaks = (
+        Problem.of_finding(finding, copy.name)
+        for copy in status.copies
+        for finding in (copy.state.breaks if copy.state is not None else ())
+        if finding.code == HISTORY_BREAK.code
+    )
+    return Trouble.of(breaks, (copy.name for copy in status.copies if copy.state is None))
+
+
+def problems_of(status: ClusterStatus) -> list[Problem]:
+    """The troubles of the verdict, in the form that alerts have."""
+    return [Problem.of_finding(finding, status.repository_of(finding)) for finding in status.troubles]
+
+
+def troubled_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
+    """The copies with a trouble whose end this host learns only from a backup of its own."""
+    names = {own.copy for own in open_problems(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
+    return copies if "" in names else names
+
+
+def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
+    """The copies that are checked after each backup, so that the end of their trouble is noticed soon."""
+    return frozenset(trouble.copy for trouble in open_problems(state, cluster, (CHECKS, PROMISES, RETENTION)))
+
+
+def host_problems(
+    state: Path, cluster: str, plain_copies: Collection[str], source_problem: str, *, is_running: bool
+) -> tuple[Problem, ...]:
+    """The open problems that only this host knows. The verdict finds the others in the storages, where they may have ended.
+
+    `source_problem` is the code with which the last reading of etcd has failed; the verdict has that as a failed attempt.
+    """
+    in_storages = (*LACKS, RTO_BREACHED.code, POINTS_DISPUTED.code)
+    of_runs = (
+        RUN_KILLED.code,
+        UNIT_FAILED.code,
+        DELETION_REFUSED.code,
+        *_OF_PROMISES,
+        *(() if is_running else (INTERRUPTED,)),
+    )
+    problems = [
+        *open_problems(state, cluster, (PROMISES, RETENTION, HOSTS)),
+        *(own for own in open_problems(state, cluster, (BACKUPS,)) if not own.copy and own.code != source_problem),
+        *(
+            own
+            for own in open_problems(state, cluster, (CHECKS, MAINTENANCE))
+            if own.code in errors.catalogue() or own.code in of_runs or own.copy in plain_copies
+        ),
+    ]
+    return tuple(own for own in problems if own.code not in in_storages and not _is_damage(own.code))
+
+
+def _is_damage(code: str) -> bool:
+    kind = errors.catalogue().get(code)
+    return kind is not None and kind.exit_status in (errors.ExitStatus.TAMPERED, errors.ExitStatus.VERIFICATION_FAILED)
+
+
+def _of_copies(
+    report: AgentReport, problems: Callable[[CopyOutcome], Problems], is_checked: Callable[[CopyOutcome], bool]
+) -> Trouble | None:
+    checked = {outcome.name: outcome for outcome in report.outcomes if is_checked(outcome)}
+    found = (problem for outcome in checked.values() for problem in problems(outcome))
+    return Trouble.of(found, (name for name in report.copies if name not in checked)) if checked else None
+
+
+def _error_problems(copy: str, problem: errors.BackstayError | None) -> Problems:
+    if problem is not None:
+        yield Problem.of_error(problem, copy)
+
+
+def _finding_problems(copy: str, findings: Iterable[Finding]) -> Problems:
+    return (Problem.of_finding(finding, copy) for finding in findings)
+
+
+def _errors(findings: Iterable[Finding]) -> Iterator[Finding]:
+    return (finding for finding in findings if finding.severity is Severity.ERROR)

@@ -1,0 +1,37 @@
+"""The proof that etcd continues the history that the archive has.
+
+The revision number alone proves nothing: a restored etcd has the same address and ids, and continues with the same
+numbers. So each new watch begins with the last known revision, which etcd must send again, byte for byte.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backstay.backups.archive.root_backup import End, hash_of
+from backstay.repository.records import StoredRecord
+
+
+class HistoryEndsError(Exception):
+    """The archive cannot continue from its last revision. A new backup must be made."""
+
+
+class OtherHistoryError(HistoryEndsError):
+    """etcd has another history than the archive: etcd was restored, or has lost writes. The next backup begins a new lineage."""
+
+
+def require_reached(newest: int, end: End) -> None:
+    """Raise `OtherHistoryError` if `newest`, the result of a linearizable read, is older than `end`."""
+    if newest < end.revision:
+        raise OtherHistoryError(
+            f"etcd is at revision {newest}, but had reached revision {end.revision} before: etcd was restored "
+            "or has lost writes"
+        )
+
+
+def require_same(sent: Sequence[StoredRecord], end: End) -> None:
+    """Raise `OtherHistoryError` unless `sent` are the records of `end`, or those that a compaction has left of them."""
+    if (not sent and not end.is_deletion) or not end.hashes.issuperset(map(hash_of, sent)):
+        raise OtherHistoryError(
+            f"revision {end.revision} in etcd has different content than before: etcd was restored or has lost writes"
+        )

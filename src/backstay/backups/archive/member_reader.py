@@ -1,0 +1,211 @@
+"""Reads the changes of a cluster from one member. If this member fails or lags behind, the next one is used.
+
+A member that lags behind looks like a member without new changes. So the watch is compared with the linearizable reads of
+`seconds`. The watch and the notes of one connection end together, because the next connection may reach a restored etcd.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.archive.continuity import HistoryEndsError, require_reached, require_same
+from backstay.backups.archive.intervals import Intervals
+from backstay.backups.archive.revision_times import MOST_NOTES, Seconds
+from backstay.backups.archive.root_backup import End, end_of
+from backstay.backups.archive.watch import FIRST_KEY, Watch
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.messages.watch import WatchCompacted
+from backstay.repository.archive.notes import Pair
+from backstay.repository.records import StoredRecord
+from backstay.runtime.clock import Clock
+from backstay.runtime.closeable import Closing
+from backstay.text.values import Revision
+
+_NO_RESUME_SECONDS = 0.001
+"""This time is so short that a broken watch ends. A watch must not continue on another connection, whose history may differ."""
+_PATIENCE_SECONDS, _MOST_PATIENCE_SECONDS = 10.0, 320.0
+"""How long a member may take to send the next changes. The time doubles after each failure."""
+_REVISIONS_A_SECOND = 100
+"""A member gets one more second for this many missing revisions, because etcd reads a whole backlog before it sends any."""
+
+
+class Changes(NamedTuple):
+    """Whole revisions in etcd's order, and the notes of all seconds up to the last of them."""
+
+    records: Sequence[StoredRecord]
+    seconds: Sequence[Pair]
+
+
+def newest_revision(client: Client) -> int:
+    """The newest revision that the cluster has, by a linearizable read."""
+    return int(client.kv.range(FIRST_KEY, keys_only=True, limit=1).header.revision)
+
+
+class Members(Closing):
+    """The members of one cluster. Use it as a context manager, which closes the connection."""
+
+    def __init__(self, options: ConnectionOptions, clock: Clock, intervals: Intervals) -> None:
+        self._options = replace(options, watch_resume_seconds=_NO_RESUME_SECONDS)
+        self._clock, self._intervals = clock, intervals
+        self._number, self._patience_seconds = 0, _PATIENCE_SECONDS
+        self._client: Client | None = None
+        self._seconds: Seconds | None = None
+        self._notes = deque[Pair](maxlen=MOST_NOTES)
+        """The notes whose revisions the watch has not reached."""
+        self._watch: Watch | None = None
+        self._end: End | None = None
+        """The last revision that the watch has sent; None until it has proven that it continues the archive."""
+        self._opened_at = 0
+        """The newest revision when the watch was opened."""
+        self._heard = (0, 0.0)
+        """The number of responses, and since when the next one is due."""
+
+    def read(self, end: End, seconds: float) -> Changes | None:
+        """The changes after `end` that arrive within `seconds`, a few MiB at most. None until etcd has proven its history.
+
+        Raises `HistoryEndsError` if etcd has another history or has compacted `end`, `MEMBER_LAGS` if this member does not
+        send its changes in time, `EVENTS_WRONG`, and the errors of the client.
+        """
+        try:
+            return self._read(end, seconds)
+        except WatchCompacted as problem:
+            if (
+                self._watch is not None
+                and self._watch.start < end.revision
+                and problem.compact_revision <= end.revision
+            ):
+                self._close_watch()  # a new watch can begin at `end`
+                return None
+            self.close()
+            raise HistoryEndsError(
+                f"etcd has compacted revision {end.revision}, after which the archive must continue; the oldest "
+                f"revision left is {problem.compact_revision}"
+            ) from None
+        except (errors.BackstayError, HistoryEndsError):
+            self._use_next()
+            raise
+
+    def watch_from_now(self) -> None:
+        """Begin to read before a backup is made, so that no second and no revision after its snapshot is missed."""
+        self.close()
+        try:
+            self._opened_at = newest_revision(self._connected())
+        except errors.BackstayError:
+            self._use_next()  # the backup tries all members, and reports what is wrong
+        else:
+            self._noting()
+            self._open(self._opened_at)
+
+    def granted_seconds(self, leases: Sequence[int]) -> Mapping[int, int]:
+        """The seconds that each lease was granted for. Leases that do not exist any more are left out."""
+        found = {}
+        for lease in leases:
+            try:
+                granted = self._connected().lease.time_to_live(lease).granted_ttl_seconds
+            except errors.BackstayError as problem:
+                if problem.kind.retryable:
+                    break  # each further lease would wait for the same timeout
+                continue  # a restore uses a default time for such keys
+            if granted > 0:
+                found[lease] = granted
+        return found
+
+    def value_at(self, key: bytes, revision: int) -> bytes | None:
+        """The value that a client gets for `key` at `revision`; None if the revision is compacted, or has deleted the key again."""
+        try:
+            items = self._connected().kv.range(key, revision=Revision(revision)).items
+        except errors.RevisionCompacted:
+            return None
+        return items[0].value if items else None
+
+    def close(self) -> None:
+        """Close the connection. Idempotent."""
+        self._close_watch()
+        if self._seconds is not None:
+            self._seconds.close()
+        if self._client is not None:
+            self._client.close()
+        self._client = self._seconds = None
+        self._notes.clear()
+
+    def _read(self, end: End, seconds: float) -> Changes | None:
+        noting, watch = self._noting(), self._watch
+        if watch is None or (end != self._end and watch.taken >= end.revision):
+            self._opened_at = newest_revision(self._connected())
+            require_reached(self._opened_at, end)
+            watch = self._open(end.revision)
+        elif end != self._end:
+            self._end = None
+        was_proven = self._end is not None
+        records = self._after(end, watch.take(seconds), watch.taken)
+        notes = noting.take()
+        self._notes += (pair for pair in notes if pair[1] >= end.revision)
+        if noting.problem is not None:
+            watch.end(noting.problem)
+        if watch.problem is not None:
+            return Changes(records, ()) if records else None
+        # Some releases of etcd send nothing for a deletion that they have compacted. Then the next backup proves the history.
+        is_proven = self._end is not None or (end.is_deletion and self._opened_at == end.revision)
+        reached = max(watch.taken, end.revision) if is_proven else watch.taken
+        if was_proven and any(revision < end.revision for _, revision in notes):
+            self.close()  # the watch and the reads contradict each other; the next watch must prove the history again
+            return Changes(records, ())
+        self._check_silence(watch, reached, max(noting.newest, end.revision))
+        if not is_proven:
+            return None
+        count = next((place for place, (_, revision) in enumerate(self._notes) if revision > reached), len(self._notes))
+        return Changes(records, [self._notes.popleft() for _ in range(count)])
+
+    def _after(self, end: End, records: list[StoredRecord], last: int) -> list[StoredRecord]:
+        """The records after `end`. Raises `OtherHistoryError` if the records of `end` itself are different now."""
+        if self._end is None and last >= end.revision:
+            require_same([record for record in records if record.main == end.revision], end)
+            self._end, self._patience_seconds = end, _PATIENCE_SECONDS
+        records = [record for record in records if record.main > end.revision]
+        if records:
+            self._end = end_of(last, records)
+        return records
+
+    def _check_silence(self, watch: Watch, reached: int, newest: int) -> None:
+        """End a watch that sends nothing although it has only `reached` a revision before `newest`."""
+        now, (responses, since) = self._clock.monotonic(), self._heard
+        timeout = min(self._patience_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MOST_PATIENCE_SECONDS)
+        if reached >= newest or watch.responses != responses:
+            self._heard = (watch.responses, now)
+        elif reached >= self._opened_at and now - since >= self._intervals.watch_overdue:
+            self._close_watch()  # `backstay serve` ends a sealed watch without a message (see `WatchRequest`)
+        elif now - since >= timeout:
+            what = f"etcd did not send the changes up to revision {newest} within {timeout:g} seconds"
+            watch.end(errors.MEMBER_LAGS.error(what, why=f"the last revision that etcd sent is {reached}"))
+            self._patience_seconds = min(2 * self._patience_seconds, _MOST_PATIENCE_SECONDS)
+
+    def _open(self, start: int) -> Watch:
+        self._close_watch()
+        self._watch, self._heard = Watch(self._connected(), start), (0, self._clock.monotonic())
+        return self._watch
+
+    def _close_watch(self) -> None:
+        if self._watch is not None:
+            self._watch.close()
+        self._watch = self._end = None
+
+    def _use_next(self) -> None:
+        self.close()
+        self._number += 1
+
+    def _noting(self) -> Seconds:
+        if self._seconds is None:
+            self._seconds = Seconds(partial(newest_revision, self._connected()), self._clock, self._intervals.poll)
+        return self._seconds
+
+    def _connected(self) -> Client:
+        if self._client is None:
+            endpoints = self._options.endpoints
+            self._client = Client(self._options.only(endpoints[self._number % len(endpoints)]))
+        return self._client

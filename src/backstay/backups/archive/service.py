@@ -1,0 +1,228 @@
+"""Keeps one archive up to date for as long as its process runs. Used by `backstay archive` and `backstay run`.
+
+Every hour the repository is opened again, so that the follower learns of changed credentials. The watch stands meanwhile. If
+the repository cannot be opened, the follower continues with the one that is open, and the spool keeps what cannot be sent.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.archive.base_backup import make_base
+from backstay.backups.archive.batch_writer import Cutter
+from backstay.backups.archive.daily_backup import DailyBackups
+from backstay.backups.archive.follower import Follower, FollowerStatus, Intervals
+from backstay.backups.archive.member_reader import Members
+from backstay.backups.archive.root_backup import archive_directory, newest_root
+from backstay.backups.archive.spool import MOST_BYTES, Spool
+from backstay.backups.archive.trust import refresh_trust
+from backstay.backups.archive.uploader import Sender
+from backstay.backups.create.create import trusted_key
+from backstay.backups.create.host_state import WriterState, lock_file
+from backstay.durable import translated
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.repository.repository import Entropy, Repository
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+
+_RENEWED_AFTER = 3600.0
+_RETRIES_BEFORE_RENEWAL = 30
+_ASKED_AGAIN_AFTER = 300.0
+"""Seconds until the next attempt to open the repository, if one has failed."""
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveJob:
+    """One cluster, and the repository for its archive. `opened` opens it, and `state_of` returns the state of this host."""
+
+    cluster: str
+    opened: Callable[[], AbstractContextManager[Repository]]
+    state_of: Callable[[Repository], WriterState]
+    options: ConnectionOptions
+    scratch: Path
+    intervals: Intervals | None = None
+    max_key_loss: float = MAX_KEY_LOSS
+
+
+def keep_archive(
+    job: ArchiveJob,
+    is_stopped: Callable[[], bool],
+    *,
+    clock: Clock,
+    entropy: Entropy,
+    report: Callable[[FollowerStatus], None],
+    backed_up: Callable[[str], None],
+    began: Callable[[str], None] | None = None,
+) -> None:
+    """Follow the cluster until `is_stopped`.
+
+    `report` is called with each status, and `backed_up` with the id of each backup that was needed because the archive could not
+    continue. If `began` is given, it gets the first backup of an archive instead.
+
+    Raises the errors of opening the repository for the first time, and of the key and the state of this host.
+    """
+    intervals = job.intervals or Intervals()
+    with Members(job.options, clock, intervals) as members:
+        while not is_stopped():
+            with job.opened() as repository:
+                backups = _Backups(job, repository, job.state_of(repository), clock, entropy, backed_up, began)
+                _follow(backups, members, intervals, is_stopped, report)
+
+
+@dataclass(frozen=True, slots=True)
+class _Backups:
+    """Makes and reports the backups of one archive."""
+
+    job: ArchiveJob
+    repository: Repository
+    state: WriterState
+    clock: Clock
+    entropy: Entropy
+    backed_up: Callable[[str], None]
+    began: Callable[[str], None] | None
+
+    def make_base(self, differs: str) -> None:
+        """Make a backup while the follower waits for it."""
+        is_first = newest_root(archive_directory(self.state.directory, self.job.cluster)) is None
+        (self.began if is_first and self.began else self.backed_up)(self._make(differs, waits_for_archive=False))
+
+    def make_beside(self, follower: Follower) -> None:
+        """Make a backup that takes over the batches of the running `follower`."""
+        is_needed = follower.has_lost_batch()
+        if is_needed:
+            self.state.end_epoch()  # the lost file may be a slot of today's key, which the last backup needs too
+        made = self._make("", waits_for_archive=True, is_full=is_needed)
+        if is_needed:
+            self.backed_up(made)
+
+    def _make(self, differs: str, *, waits_for_archive: bool, is_full: bool = False) -> str:
+        refresh_trust(self.repository)
+        made = make_base(
+            self.repository, self.state, self.job.cluster, self.job.options, clock=self.clock, entropy=self.entropy,
+            scratch=self.job.scratch, differs=differs, waits_for_archive=waits_for_archive, is_full=is_full,
+            max_key_loss=self.job.max_key_loss,
+        )  # fmt: skip
+        return made.point.manifest.id
+
+
+def _follow(
+    backups: _Backups,
+    members: Members,
+    intervals: Intervals,
+    is_stopped: Callable[[], bool],
+    report: Callable[[FollowerStatus], None],
+) -> None:
+    """Follow the cluster until `is_stopped`, or until it is time to open the repository again."""
+    job, repository, state = backups.job, backups.repository, backups.state
+    state.pin(repository.description.root)
+    trusted_key(repository, state)
+    renewal = _Renewal(job, backups.clock, is_stopped)
+    with (
+        opened_follower(
+            repository, state, job.cluster, members, backups.make_base,
+            clock=backups.clock, entropy=backups.entropy, spill=job.scratch, intervals=intervals,
+        ) as follower,
+        DailyBackups(follower.wants_backup, partial(backups.make_beside, follower), intervals) as daily,
+    ):  # fmt: skip
+
+        def report_status(status: FollowerStatus) -> None:
+            renewal.note_problem(status.problem or daily.problem)
+            report(replace(status, problem=status.problem or daily.problem))
+
+        try:
+            follower.run(
+                # `daily.close` waits for a running backup, and meanwhile nobody would follow the cluster.
+                lambda: (is_stopped() or not daily.is_working) and renewal.is_due(),
+                report_status,
+            )
+        except errors.BackstayError as problem:
+            # The follower ends with the old credentials. What it could not send stays in the spool, for the next one.
+            if not errors.is_refusal(problem):
+                raise
+
+
+class _Renewal:
+    """Decides when to open the repository again."""
+
+    def __init__(self, job: ArchiveJob, clock: Clock, is_stopped: Callable[[], bool]) -> None:
+        self._job, self._clock, self._is_stopped = job, clock, is_stopped
+        self._at = clock.monotonic() + _RENEWED_AFTER
+
+    def note_problem(self, problem: errors.BackstayError | None) -> None:
+        """After a refusal, open the repository again soon: somebody may have replaced the credentials or the certificate."""
+        if problem is not None and errors.is_refusal(problem):
+            retry_seconds = (self._job.intervals or Intervals()).retry
+            self._at = min(self._at, self._clock.monotonic() + _RETRIES_BEFORE_RENEWAL * retry_seconds)
+
+    def is_due(self) -> bool:
+        """Whether the archive is stopped, or the time has come and the repository can be opened."""
+        if self._is_stopped():
+            return True
+        if self._clock.monotonic() < self._at:
+            return False
+        with contextlib.suppress(errors.BackstayError), self._job.opened():
+            return True
+        self._at = self._clock.monotonic() + _ASKED_AGAIN_AFTER
+        return False
+
+
+# --- setup ---
+#
+# Opens the follower of one cluster, with its spool and its sender. Only one follower of a cluster can work on a host.
+
+
+@contextmanager
+def opened_follower(
+    repository: Repository,
+    state: WriterState,
+    cluster: str,
+    options: ConnectionOptions | Members,
+    make_backup: Callable[[str], None],
+    *,
+    clock: Clock,
+    entropy: Entropy,
+    spill: Path,
+    intervals: Intervals | None = None,
+    most_bytes: int = MOST_BYTES,
+) -> Iterator[Follower]:
+    """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`. The spool holds at most `most_bytes`.
+
+    `options` may be open `Members`, whose watch then outlives this follower.
+
+    Raises `RUN_AT_WORK` if another process follows the cluster, and the errors of the state directory.
+    """
+    directory = archive_directory(state.directory, cluster)
+    with translated(directory):
+        directory.mkdir(mode=0o700, exist_ok=True)
+    descriptor = lock_file(directory / "lock")
+    try:
+        spool = Spool(directory, repository)
+        intervals = intervals or Intervals()
+        with (
+            nullcontext(options) if isinstance(options, Members) else Members(options, clock, intervals) as members,
+            Sender(repository, spool, retry_seconds=5 * intervals.retry, check_seconds=intervals.batch) as sender,
+        ):
+            cutter = Cutter(
+                repository,
+                state,
+                spool,
+                sender,
+                clock=clock,
+                entropy=entropy,
+                spill=spill,
+                cut_bytes=intervals.batch_bytes,
+            )
+            yield Follower(
+                members, spool, sender, cutter, make_backup, clock=clock, intervals=intervals, most_bytes=most_bytes
+            )
+    finally:
+        if descriptor is not None:
+            os.close(descriptor)

@@ -1,0 +1,73 @@
+"""Gives the next backup all records since the last backup, from the archive of this host.
+
+The follower writes a batch every few seconds, so a backup waits until the batches reach the revision of its snapshot. Without a
+follower, or if that takes too long, the backup is made without these records, and the batches stay in the repository.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.archive.spool import Entry, Spool
+from backstay.backups.create.host_state import lock_file
+from backstay.repository.archive.batches import Batch
+from backstay.repository.archive.history import Archived
+from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.repository import Repository
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.wait import poll
+
+PATIENCE_SECONDS = 20.0
+_LOOK_SECONDS = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class SpooledHistory:
+    """The archive in `directory`, which need not exist."""
+
+    directory: Path
+    repository: Repository
+    clock: Clock
+    patience_seconds: float = PATIENCE_SECONDS
+
+    def __call__(self, memory: WriterMemory, revision: int) -> Archived | None:
+        """All records after the last backup, which `memory` describes, up to `revision`; None if a record is missing."""
+        if not self.directory.is_dir():
+            return None
+        spool = Spool(self.directory, self.repository)
+        for elapsed in poll(self.clock, timeout=self.patience_seconds, interval=_LOOK_SECONDS):
+            if elapsed:
+                spool.refresh()
+            chain = spool.chain(memory.lineage, memory.sequence, memory.revision)
+            end = chain[-1].end if chain else memory.revision
+            if end >= revision:
+                return Archived(_Opened(spool, chain))
+            if not _is_followed(self.directory):
+                break
+        return None
+
+
+@dataclass(frozen=True, slots=True)
+class _Opened:
+    """Opens the batches of a chain one at a time, whenever it is iterated."""
+
+    spool: Spool
+    chain: Sequence[Entry]
+
+    def __iter__(self) -> Iterator[Batch]:
+        return map(self.spool.open, self.chain)
+
+
+def _is_followed(directory: Path) -> bool:
+    """Whether a follower is running."""
+    try:
+        descriptor = lock_file(directory / "lock")
+    except errors.BackstayError:
+        return True
+    if descriptor is not None:
+        os.close(descriptor)
+    return False

@@ -1,0 +1,219 @@
+"""Copies the batches of the spool to the repository in a separate thread, and checks that the repository keeps them.
+
+A batch counts as sent when the repository has an object with its name and size. After a failure the same batch is tried again, so
+that the repository never gets a batch before the ones that it continues. Before each batch, the sender looks for a new trust
+document. It never sends a batch with outdated keys: the cutter writes such a batch again.
+
+Every few seconds, a listing shows whether the storage has lost a batch of the spool or cut it short. Such a batch is sent again.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+from backstay import errors
+from backstay.backups.archive.key_slots import create_slots, restore_slots
+from backstay.backups.archive.spool import Entry, Spool
+from backstay.backups.archive.storage_requests import size_in, store_again, store_new
+from backstay.backups.archive.trust import refresh_trust
+from backstay.crypto.object_encryption import EpochId
+from backstay.errors.suggest import advice
+from backstay.repository.repository import Repository
+from backstay.runtime.closeable import Closing
+from backstay.runtime.workers import unexpected
+
+RETRY_SECONDS = 5.0
+CHECK_SECONDS = 8.0
+_FINISH_SECONDS, _POLL_SECONDS = 10.0, 0.05
+_LISTED_AT_ONCE = 2000
+"""A check of this many batches takes two requests to S3. With more batches, checks become rarer, so their cost stays the same."""
+_LONGEST_CHECK_PAUSE = 6
+"""The pause between two checks grows at most by this factor."""
+_ATTEMPTS = 3
+"""After this many failed attempts to replace a lost file, the archive needs a new backup."""
+
+
+class Sender(Closing):
+    """Sends the batches of the spool. Call `wake` after each new batch. Use it as a context manager, which ends the thread."""
+
+    def __init__(
+        self,
+        repository: Repository,
+        spool: Spool,
+        *,
+        retry_seconds: float = RETRY_SECONDS,
+        check_seconds: float = CHECK_SECONDS,
+    ) -> None:
+        self._repository, self._spool = repository, spool
+        self._retry_seconds, self._check_seconds = retry_seconds, check_seconds
+        self._sent = set[str]()
+        """The batches that the repository has, or had once."""
+        self._lost: Mapping[str, errors.BackstayError] = {}
+        """The sent batches that cannot be restored now, each with the reason."""
+        self._failures = Counter[str]()
+        self._epochs = set[EpochId]()
+        self._check_at = float("-inf")
+        self._wake, self._is_closed = threading.Event(), threading.Event()
+        self._problem: errors.BackstayError | None = None
+        self.failing_since: float | None = None
+        """Since when nothing could be sent, by `time.monotonic`; None if the last attempt succeeded."""
+        self.held: Entry | None = None
+        """The next batch, if it cannot be sent because its keys are outdated."""
+        self.resent = 0
+        """How many files the storage had lost or cut short, and has again."""
+        self.sending = threading.Lock()
+        """The cutter holds this lock while it replaces batches, so that no batch is chosen meanwhile."""
+        self._thread = threading.Thread(target=self._run, name="backstay-sending", daemon=True)
+        self._thread.start()
+
+    @property
+    def problem(self) -> errors.BackstayError | None:
+        """The error of the last attempt, or of a file that is still lost; None if the repository has all that was sent."""
+        return self._problem or next(iter(self._lost.values()), None)
+
+    def wake(self) -> None:
+        """Send the new batches now."""
+        self._wake.set()
+
+    def finish(self) -> None:
+        """Wait a few seconds for the waiting batches to be sent. If an attempt fails, leave the rest to the next process."""
+        self.wake()
+        for _ in range(int(_FINISH_SECONDS / _POLL_SECONDS)):
+            waiting = self.waiting()
+            if not waiting or self._problem is not None or self.held in waiting:
+                return
+            self._is_closed.wait(_POLL_SECONDS)
+
+    def close(self) -> None:
+        """Let a running upload finish, then end the thread. Idempotent."""
+        self._is_closed.set()
+        self._wake.set()
+        self._thread.join()
+
+    def waiting(self) -> Sequence[Entry]:
+        """The batches that were not sent yet, in the order of sending."""
+        return [entry for entry in self._spool.entries() if entry.name not in self._sent]
+
+    def is_sent(self, name: str) -> bool:
+        """Whether the batch was sent."""
+        return name in self._sent
+
+    def given_up(self) -> Sequence[Entry]:
+        """The batches that are lost in the repository, after several attempts to replace them."""
+        lost = {name for name in self._lost if self._failures[name] >= _ATTEMPTS}
+        return [entry for entry in self._spool.entries() if entry.name in lost] if lost else []
+
+    def _run(self) -> None:
+        while not self._is_closed.is_set():
+            self._wake.clear()
+            try:
+                self._send_waiting()
+                self._problem = self.failing_since = None
+                pause = self._check_at - time.monotonic()
+            except Exception as defect:  # any error: without this thread, nothing would be sent and nothing reported
+                self._problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
+                self.failing_since, pause = self.failing_since or time.monotonic(), self._retry_seconds
+            self._wake.wait(pause)
+
+    def _send_waiting(self) -> None:
+        while not self._is_closed.is_set():
+            if time.monotonic() >= self._check_at:
+                self._check()
+            if not self.waiting():
+                return
+            refresh_trust(self._repository)
+            with self.sending:
+                entry = next(iter(self.waiting()), None)
+                self.held = entry if entry is not None and self._spool.is_outdated(entry) else None
+            if entry is None or entry is self.held:
+                return
+            self._send(entry)
+            self._problem = self.failing_since = None
+
+    def _send(self, entry: Entry) -> None:
+        self._create_slots(entry.epoch)
+        store, content = self._repository.store, partial(self._spool.content, entry)
+        if not self._spool.is_intact(entry) or store_new(store, entry.name, content, entry.size) != entry.size:
+            try:
+                self._send_again(entry)
+            except errors.BackstayError as problem:  # waiting would not help, so the batches after it go on
+                self._lost = {**self._lost, entry.name: _loss(f"`{entry.name}`", problem)}
+        self._sent.add(entry.name)
+
+    def _create_slots(self, epoch: EpochId) -> None:
+        if epoch not in self._epochs:
+            self.resent += restore_slots(self._repository, self._spool, epoch)
+            create_slots(self._repository, self._spool, epoch)
+            self._epochs.add(epoch)
+
+    def _check(self) -> None:
+        """Compare the spool with the repository, and send again what the repository has lost."""
+        began, entries = time.monotonic(), self._spool.entries()
+        directories = sorted({entry.name.rpartition("/")[0] for entry in entries})
+        sizes = {blob.name: blob.size for path in directories for blob in self._repository.store.list(f"{path}/")}
+        listed = time.monotonic() - began
+        refresh_trust(self._repository)
+        self._sent = _sent_of(entries, self._sent | sizes.keys())
+        sent = [entry for entry in entries if entry.name in self._sent]
+        self._epochs &= {entry.epoch for entry in entries}
+        lost: dict[str, errors.BackstayError] = {}
+        for epoch, last in {entry.epoch: entry for entry in sent}.items():
+            try:
+                self._create_slots(epoch)
+                self.resent += restore_slots(self._repository, self._spool, epoch)
+            except errors.BackstayError as problem:
+                lost[last.name] = _loss(f"a key file in `keys/{epoch}/`", problem)
+        for entry in sent:
+            try:
+                if sizes.get(entry.name) != entry.size and not self._is_closed.is_set():
+                    self._send_again(entry)
+            except errors.BackstayError as problem:
+                lost[entry.name] = _loss(f"`{entry.name}`", problem)
+                if problem.kind.retryable:
+                    break  # each further batch would wait for the same timeout
+        # The cutter may have removed batches and their keys meanwhile.
+        lost = {entry.name: lost[entry.name] for entry in self._spool.entries() if entry.name in lost}
+        # While the storage takes no new batches either, a backup would not help.
+        counts = Counter({name: self._failures[name] + (self._problem is None) for name in lost})
+        self._failures, self._lost = counts, lost
+        # Listings take a tenth of the time at most, because some storages list slowly.
+        longer = max(1.0, len(sizes) / _LISTED_AT_ONCE, 10 * listed / self._check_seconds)
+        self._check_at = time.monotonic() + self._check_seconds * min(longer, _LONGEST_CHECK_PAUSE)
+
+    def _send_again(self, entry: Entry) -> None:
+        size = size_in(self._repository.store, entry.name)  # a listing may be out of date
+        if size == entry.size:
+            return
+        if not self._spool.is_intact(entry):
+            raise errors.OBJECT_DAMAGED.error(
+                "a file of the archive cannot be uploaded again: its copy in the state directory is missing or damaged",
+                where=str(self._spool.directory),
+            )
+        content = partial(self._spool.content, entry)
+        store_again(self._repository.store, entry.name, content, entry.size, replaces=size is not None)
+        self.resent += 1
+
+
+def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
+    """The names of the `entries` that are `stored`, or that come before a stored one: these were sent, even if they are missing."""
+    sent, needed = set[str](), set[str]()
+    for entry in reversed(entries):
+        if entry.name in stored or entry.sha256 in needed:
+            sent.add(entry.name)
+            needed.add(entry.before)
+    return sent
+
+
+def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
+    return errors.ARCHIVE_STOPPED.error(
+        advice(
+            "{} is missing or damaged in the storage, and backstay has failed to replace it. So backstay makes a new backup. "
+            "Afterwards, `backstay list REPO` shows whether the archive has a gap",
+            what,
+        ),
+        why=str(problem),
+    )

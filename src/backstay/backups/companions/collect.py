@@ -1,0 +1,268 @@
+"""Reads the companions of a backup from the host: the files of a layout, or those at specified paths.
+
+Symbolic links are stored as links. If a setting names a link, its target is stored too.
+"""
+
+from __future__ import annotations
+
+import grp
+import hashlib
+import os
+import posixpath
+import pwd
+import stat
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.companions.paths import ENCRYPTION, LAYOUTS, OTHER
+from backstay.backups.companions.places import Place, needed_kinds, places_of
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.host.discovery import EtcdHost, HostFiles, discover
+from backstay.repository.points.companions import LARGEST_FILE, Companion, CompanionFile, CompanionSet
+
+COMPANION_LEFT_OUT = declare(
+    "companion-left-out",
+    Severity.WARNING,
+    "A file that a restore of the control plane may need was not stored with the backup.",
+    "if the file is unreadable, allow the user who runs the backup to read it. If the file is too large, save a copy yourself. "
+    "If backstay runs in a pod that does not mount the file, add the file's path to `companions` in backstay.toml; then "
+    "repeat the `deploy` command that generated the manifests, and apply the new manifests",
+)
+LAYOUT_INCOMPLETE = declare(
+    "companions-incomplete",
+    Severity.WARNING,
+    "This host lacks files that a restore of the control plane needs, such as certificates, manifests or tokens.",
+    "run the backup on a control-plane node (in a container, mount the directories of the host); or correct the kind of "
+    f"installation in --with-companions, or in `companions` in backstay.toml. The kinds are {', '.join(LAYOUTS)}",
+)
+LACKS = (COMPANION_LEFT_OUT.code, LAYOUT_INCOMPLETE.code)
+"""The codes of all findings of this module."""
+
+MOST_FILES = 2000
+MOST_BYTES = 64 << 20
+_MOST_LINKS = 8
+
+
+def collect(root: Path, wanted: Sequence[str], recipients: Sequence[str]) -> tuple[CompanionSet, tuple[Finding, ...]]:
+    """Read the companions.
+
+    `wanted` has names of layouts, and absolute paths of files or directories on the host below `root`. Raises
+    `COMPANION_UNREADABLE` for a path that does not exist, a layout without any file on this host, and too many files.
+    """
+    finder = _Finder(root)
+    for word in wanted:
+        finder.add(word)
+    return _read(finder, wanted, recipients, must=wanted)
+
+
+def collect_available(
+    root: Path, wanted: Sequence[str], recipients: Sequence[str]
+) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
+    """Like `collect`, for a scheduled backup: each problem is only a finding, and the other files are stored."""
+    finder = _Finder(root)
+    finder.add_available(wanted)
+    try:
+        companions, findings = _read(finder, wanted, recipients)
+    except errors.CompanionUnreadable as problem:
+        return None, (*finder.findings, _left_out(problem))
+    return companions if companions.files else None, findings
+
+
+def survey(root: Path, wanted: Sequence[str], found: EtcdHost) -> tuple[dict[str, str], tuple[Finding, ...]]:
+    """The kinds of the companions by path, and findings about missing ones. Reads none of them, so any user can call it."""
+    finder = _Finder(root, found)
+    finder.add_available(wanted)
+    return finder.kinds, () if finder.is_forbidden else tuple(finder.findings)
+
+
+def _left_out(problem: errors.BackstayError) -> Finding:
+    return COMPANION_LEFT_OUT.at(problem.where or "companions", str(problem))
+
+
+class _Finder:
+    """Finds the paths of companions. `is_forbidden` is true if this user may not look into one of their places."""
+
+    def __init__(self, root: Path, found: EtcdHost | None = None) -> None:
+        self.files = HostFiles(root)
+        self.kinds: dict[str, str] = {}
+        self.findings: list[Finding] = []
+        self.is_forbidden = False
+        self._found = found
+
+    def add_available(self, wanted: Sequence[str]) -> None:
+        for word in wanted:
+            try:
+                self.add(word)
+            except errors.CompanionUnreadable as problem:
+                self.findings.append(_left_out(problem))
+
+    def add(self, word: str) -> None:
+        if word in LAYOUTS:
+            self._add_layout(word)
+        elif word.startswith("/"):
+            self._add_path(posixpath.normpath(word))
+        else:
+            raise errors.COMPANION_UNREADABLE.error(
+                f"`{word}` is neither a supported distribution nor an absolute path",
+                next_step=f"specify {', '.join(LAYOUTS)}, or the absolute path of a file or directory",
+            )
+
+    def _add_layout(self, name: str) -> None:
+        self._found = self._found or discover(self.files.root)
+        places, found, missing = places_of(name, self.files, self._found), dict[str, str](), dict[str, Place]()
+        for place in places:
+            for path in self._matches(place.pattern):
+                found.setdefault(path, place.kind)
+            if place.named_by and not self.files.is_file(self._with_targets(place.pattern)[-1]):
+                missing.setdefault(place.pattern, place)
+        examples = {place.kind: place.pattern for place in reversed(places)}
+        needed = needed_kinds(name, self.files)
+        lacking = [kind for kind in needed if kind not in found.values()]
+        if len(lacking) == len(needed):
+            raise errors.COMPANION_UNREADABLE.error(
+                f"this host has no files of a control plane that was installed with {name}",
+                where=str(self.files.root),
+                why=f"for example, this host lacks {examples.get(lacking[0], 'the settings of an etcd')}",
+            )
+        # A path that the user names has the kind `other`, but a restore looks for the real kind.
+        self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
+        self.findings += [LAYOUT_INCOMPLETE.at(name, f"no {kind} ({examples.get(kind)})") for kind in lacking]
+        self.findings += map(_of_missing, missing.values())
+
+    def _add_path(self, word: str) -> None:
+        host = self.files.path(word)
+        if not self._exists(word):
+            raise errors.COMPANION_UNREADABLE.error(
+                f"cannot store `{word}` with the backup: this path does not exist", where=str(host)
+            )
+        for path in self._below(word) if host.is_dir() and not host.is_symlink() else [word]:
+            self.kinds.setdefault(path, OTHER)
+
+    def _matches(self, pattern: str) -> Iterator[str]:
+        """The paths on the host that match `pattern`, in order."""
+        directory, name = posixpath.split(pattern)
+        if name == "**":
+            yield from self._below(directory)
+        elif "*" in name:
+            self._exists(f"{directory}/{name}")  # notices a forbidden directory
+            yield from self.files.names(directory, name)
+        else:
+            yield from filter(self._exists, self._with_targets(posixpath.normpath(pattern)))
+
+    def _with_targets(self, path: str) -> list[str]:
+        """`path` and, if it is a link, each link that follows and the file at the end."""
+        chain = [path]
+        while len(chain) <= _MOST_LINKS and os.path.islink(link := self.files.path(chain[-1])):
+            chain.append(posixpath.normpath(posixpath.join(posixpath.dirname(chain[-1]), os.readlink(link))))
+        return chain
+
+    def _below(self, directory: str) -> Iterator[str]:
+        for parent, names, files in os.walk(self.files.path(directory), onerror=self._notice):
+            names.sort()
+            links = [name for name in names if (Path(parent) / name).is_symlink()]
+            for name in sorted((*files, *links)):
+                yield self.files.host_path(Path(parent) / name)
+
+    def _exists(self, path: str) -> bool:
+        try:
+            self.files.path(path).lstat()
+        except OSError as problem:
+            self._notice(problem)
+            return False
+        return True
+
+    def _notice(self, problem: OSError) -> None:
+        if isinstance(problem, PermissionError):
+            self.is_forbidden = True
+            self.findings.append(COMPANION_LEFT_OUT.at(str(problem.filename), problem.strerror or str(problem)))
+
+
+def _of_missing(place: Place) -> Finding:
+    loss = "; without it, nobody can read the encrypted Secrets in the backup" if place.kind == ENCRYPTION else ""
+    return COMPANION_LEFT_OUT.at(
+        place.pattern,
+        f"{place.named_by} names this file, but the file does not exist{loss}",
+        remedy="put the file back, or run the backup on a host that has it; for a pod, add its path to `companions` in "
+        "backstay.toml, so that it is mounted",
+    )
+
+
+def _read(
+    finder: _Finder, wanted: Sequence[str], recipients: Sequence[str], must: Sequence[str] = ()
+) -> tuple[CompanionSet, tuple[Finding, ...]]:
+    """Read the files that `finder` has found. Raises `COMPANION_UNREADABLE` for too many, and for an unreadable one in `must`."""
+    reader = _Reader(finder.files)
+    # A restore writes no file through a link, so a link is left out if files below it are stored.
+    directories = {str(parent) for path in finder.kinds for parent in Path(path).parents}
+    for path in sorted(finder.kinds.keys() - directories, key=os.fsencode):
+        reader.add(path, finder.kinds[path], must=path in must)
+    findings = tuple(dict.fromkeys((*finder.findings, *reader.findings)))
+    return CompanionSet(tuple(wanted), tuple(recipients), tuple(reader.files)), findings
+
+
+class _Reader:
+    def __init__(self, host: HostFiles) -> None:
+        self._host = host.path
+        self._bytes = 0
+        self.files: list[CompanionFile] = []
+        self.findings: list[Finding] = []
+
+    def add(self, path: str, kind: str, *, must: bool) -> None:
+        try:
+            file = self._read(path, kind)
+        except OSError as problem:
+            if must:
+                raise errors.COMPANION_UNREADABLE.error(
+                    f"`{path}` cannot be read", where=str(self._host(path)), why=problem.strerror or str(problem)
+                ) from problem
+            self.findings.append(COMPANION_LEFT_OUT.at(path, problem.strerror or str(problem)))
+            return
+        if file is None:
+            return
+        self._bytes += len(file.content)
+        if len(self.files) >= MOST_FILES or self._bytes > MOST_BYTES:
+            raise errors.COMPANION_UNREADABLE.error(
+                "the files to store with the backup are too many or too large",
+                why=f"the limits are {MOST_FILES} files, and a total size of {MOST_BYTES >> 20} MiB",
+                next_step="name fewer or smaller files with --with-companions, or in `companions` in backstay.toml",
+            )
+        self.files.append(file)
+
+    def _read(self, path: str, kind: str) -> CompanionFile | None:
+        host = self._host(path)
+        found = host.lstat()
+        content, link = b"", ""
+        if stat.S_ISLNK(found.st_mode):
+            link = os.readlink(host)
+        elif not stat.S_ISREG(found.st_mode):
+            return None  # a directory, a socket or a pipe
+        elif found.st_size > LARGEST_FILE:
+            self.findings.append(
+                COMPANION_LEFT_OUT.at(
+                    path, f"the file has {found.st_size} bytes, and the limit is {LARGEST_FILE} bytes"
+                )
+            )
+            return None
+        else:
+            with host.open("rb") as file:
+                content = file.read(LARGEST_FILE)
+        listed = Companion(
+            path, kind, stat.S_IMODE(found.st_mode), found.st_uid, found.st_gid,
+            _user(found.st_uid), _group(found.st_gid), len(content), hashlib.sha256(content).hexdigest(), link,
+        )  # fmt: skip
+        return CompanionFile(listed, content)
+
+
+def _user(number: int) -> str:
+    try:
+        return pwd.getpwuid(number).pw_name
+    except KeyError:
+        return ""
+
+
+def _group(number: int) -> str:
+    try:
+        return grp.getgrgid(number).gr_name
+    except KeyError:
+        return ""

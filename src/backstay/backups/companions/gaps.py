@@ -1,0 +1,83 @@
+"""Compares the companions of a configuration with this host: what would a restore lack? `config init` and `status` ask."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from backstay.backups.companions.collect import survey
+from backstay.backups.companions.paths import ENCRYPTION, PKI, TOKEN
+from backstay.backups.companions.places import keys_of, layout_of
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.etcd.connection_options import share_an_endpoint
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
+
+COMPANIONS_NOT_CONFIGURED = declare(
+    "companions-not-configured",
+    Severity.WARNING,
+    "This host has keys or tokens that a restore of the cluster needs, but backstay.toml does not tell backstay to back them up.",
+    "in backstay.toml, add the kind of installation, such as kubeadm, to the cluster's `companions` list",
+)
+AUTHORITY_KEY_ELSEWHERE = declare(
+    "authority-key-elsewhere",
+    Severity.NOTE,
+    "The key of etcd's certificate authority is not beside its certificate, so backups may lack it. A restore works without the "
+    "key, but a new member needs a certificate that the key has signed.",
+    "keep a copy of the key in another safe place",
+)
+
+_SECRETS = (ENCRYPTION, TOKEN, PKI)
+"""The kinds that nobody can create again, the most important first."""
+_MOST_NAMED = 3
+
+
+def layout_for(root: Path, endpoints: Sequence[str], cacert: Path | None) -> str | None:
+    """The layout of this host; None if the cluster with these `endpoints` and `cacert` is not the cluster of this host."""
+    found = discover(root)
+    return layout_of(HostFiles(root), found) if _is_here(found, endpoints, cacert) else None
+
+
+def gaps(root: Path, endpoints: Sequence[str], cacert: Path | None, companions: Sequence[str]) -> tuple[Finding, ...]:
+    """What a backup with `companions` would lack if this host made it now; nothing if the cluster is not that of this host."""
+    files, found = HostFiles(root), discover(root)
+    layout = layout_of(files, found)
+    if layout is None or found.chosen is None or not _is_here(found, endpoints, cacert):
+        return ()
+    stored, findings = survey(root, companions, found)
+    needed, _ = survey(root, (layout,), found)
+    real = {files.path(path).resolve() for path in stored}  # kubespray has two paths for its certificates
+    lacking = [
+        path
+        for kind in _SECRETS
+        for path in sorted(needed)
+        if needed[path] == kind and files.path(path).resolve() not in real
+    ]
+    if lacking:
+        more = f" and {len(lacking) - _MOST_NAMED} more files" if len(lacking) > _MOST_NAMED else ""
+        line = ", ".join(f'"{word}"' for word in dict.fromkeys((*companions, layout)))
+        findings += (
+            COMPANIONS_NOT_CONFIGURED.at(
+                layout,
+                f"backups do not contain {', '.join(lacking[:_MOST_NAMED])}{more}",
+                remedy=f"set `companions = [{line}]` for this cluster in backstay.toml",
+            ),
+        )
+    return (*findings, *_of_authority(files, found.chosen, layout))
+
+
+def _is_here(found: EtcdHost, endpoints: Sequence[str], cacert: Path | None) -> bool:
+    if found.chosen is None:
+        return False
+    if cacert is not None and str(cacert) == found.chosen.credentials.cacert:
+        return True
+    return share_an_endpoint(endpoints, found.chosen.client_urls)
+
+
+def _of_authority(files: HostFiles, etcd: Installation, layout: str) -> tuple[Finding, ...]:
+    authority = etcd.paths.get("trusted-ca-file")
+    if authority is None or etcd.data_dir is None or layout == "openshift":  # OpenShift keeps that key in etcd itself
+        return ()
+    certificate = files.host_path(authority)
+    if any(files.may_exist(key) for key in keys_of(certificate)):
+        return ()
+    return (AUTHORITY_KEY_ELSEWHERE.at(certificate, "the key of this certificate authority is not beside it"),)

@@ -1,0 +1,313 @@
+"""Finds the places of a layout's files on one host.
+
+Wherever a flag, a mount or a setting says where a file is, the place comes from there; fixed paths only add the files that nothing
+names. If several places match a file, the first decides its kind. This module reads settings, but no keys and no certificates.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import posixpath
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay.backups.companions.paths import CONFIGURATION, ENCRYPTION, KUBECONFIG, LAYOUTS, MANIFEST, PKI, TOKEN
+from backstay.formats.go_yaml import load_yaml
+from backstay.host.discovery import (
+    EtcdHost,
+    HostFiles,
+    Installation,
+    InstallationKind,
+    etcd_flags,
+    k0s_snap,
+    k3s_rke2,
+    microk8s,
+    systemd_unit,
+)
+from backstay.host.discovery.installation import CONTROL_PLANE
+from backstay.host.discovery.pod_manifest import read_pod
+
+STATIC_POD_RESOURCES = "/etc/kubernetes/static-pod-resources"
+"""OpenShift has a directory here for each revision of each static pod."""
+
+_ENCRYPTION_FLAG = "encryption-provider-config"
+_ENCRYPTION_SETTING = re.compile(rf"""^[^#\n]*?{_ENCRYPTION_FLAG}["']?(?:=|:?\s+)["']?(/[^\s"',\]}}]+)""", re.MULTILINE)
+_FILE_FLAG = re.compile(r"(?!log-|encryption-(?!provider)).*(?:file|config|-key|-certificate|-authority)")
+"""The flags that name a file to store. Backups never contain the key with which `backstay serve` encrypts their values."""
+_DIRECTORY_FIELD = "staticManifestsDir"
+"""Names a directory of admission policies. The API server does not start without it."""
+_FILE_FIELDS = frozenset((
+    "path", "kubeConfigFile", "kubeconfig", "certificate-authority", "client-certificate", "client-key", "tokenFile", "caBundle",
+    "clientCert", "clientKey", _DIRECTORY_FIELD,
+))  # fmt: skip
+"""The fields that name a file in a kubeconfig, and in the configurations of admission, authorization, egress and the scheduler."""
+_PKI_ENDINGS = (".crt", ".key", ".pem", ".pub")
+_ETCD_ENVIRONMENT, _ETCD_CERTIFICATES = "/etc/etcd.env", "/etc/ssl/etcd/ssl"
+"""Only kubespray has both."""
+
+
+class Place(NamedTuple):
+    """A file or a pattern, and the kind of its files. `DIRECTORY/**` matches everything below the directory.
+
+    `named_by` is set for a file that must exist, and says which setting names it.
+    """
+
+    pattern: str
+    kind: str
+    named_by: str = ""
+
+
+def places_of(layout: str, files: HostFiles, found: EtcdHost) -> list[Place]:
+    """The places of `layout` on the host that `found` describes."""
+    return list(dict.fromkeys(_FINDERS[layout](files, found)))
+
+
+def layout_of(files: HostFiles, found: EtcdHost) -> str | None:
+    """The layout that fits this host; None if the host has no etcd and uses none."""
+    if found.chosen is None:
+        return None
+    if found.chosen.kind is InstallationKind.OPENSHIFT:
+        return "openshift"
+    if found.server is not None and found.chosen.found_in.is_relative_to(found.server.directory.parent):
+        return found.server.program
+    if found.k0s is not None:
+        return "k0s"
+    if found.chosen.found_in.is_relative_to(files.path(microk8s.DIRECTORY)):
+        return "microk8s"
+    if files.is_present(_ETCD_ENVIRONMENT) and files.is_present(_ETCD_CERTIFICATES):
+        return "kubespray"
+    return "kubeadm" if found.static_pods or found.chosen.kind is InstallationKind.KUBEADM_FILES else "etcd"
+
+
+def needed_kinds(layout: str, files: HostFiles) -> tuple[str, ...]:
+    """The kinds of files that a restore of this host needs. kubespray also installs etcd on hosts without a control plane."""
+    has_only_etcd = layout == "kubespray" and not files.may_exist("/etc/kubernetes/ssl/apiserver.crt")
+    return (PKI,) if has_only_etcd else LAYOUTS[layout].needed
+
+
+def keys_of(certificate: str) -> tuple[str, ...]:
+    """The usual paths of the key of a certificate: as kubeadm and openssl name it, and as cfssl does."""
+    stem = posixpath.splitext(certificate)[0]
+    return f"{stem}.key", f"{stem}-key.pem"
+
+
+def _kubeadm(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    yield from _of_control_plane(files, found)
+    yield from _of_etcds(files, found)
+    yield Place(f"{files.host_path(found.manifests)}/*", MANIFEST)
+    yield Place("/etc/kubernetes/pki/**", PKI)
+    yield Place("/etc/kubernetes/*.conf", KUBECONFIG)
+    yield from _of_unit(files, "kubelet")
+    yield Place("/var/lib/kubelet/pki/*", KUBECONFIG)  # kubelet.conf has only the path of its certificate
+    for path in (
+        "/var/lib/kubelet/config.yaml",
+        "/var/lib/kubelet/instance-config.yaml",
+        "/var/lib/kubelet/kubeadm-flags.env",
+        "/etc/default/kubelet",
+        "/etc/sysconfig/kubelet",
+        "/etc/backstay/backstay.toml",
+    ):
+        yield Place(path, CONFIGURATION)
+
+
+def _kubespray(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    """`pki` is a link to `ssl` here, so it is stored as a link."""
+    for place in _kubeadm(files, found):
+        yield place._replace(pattern=place.pattern.replace("/etc/kubernetes/pki/**", "/etc/kubernetes/ssl/**"))
+    yield Place("/etc/kubernetes/pki", CONFIGURATION)
+    yield Place(f"{_ETCD_CERTIFICATES}/**", PKI)
+    yield Place("/etc/kubernetes/tokens/*", TOKEN)
+    for pattern in ("*.yaml", "*.env", "admission-controls/*"):
+        yield Place(f"/etc/kubernetes/{pattern}", CONFIGURATION)
+    yield Place(_ETCD_ENVIRONMENT, CONFIGURATION)
+
+
+def _etcd(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    yield from _of_control_plane(files, found)
+    yield from _of_etcds(files, found)
+
+
+def _rancher(files: HostFiles, distribution: k3s_rke2.Distribution) -> Iterator[Place]:
+    name, server = distribution.program, k3s_rke2.find_server(files, distribution)
+    data_dir = server.data_dir if server is not None else distribution.usual_directory
+    sources = server.sources if server is not None else ()
+    yield from _encryption_in(files, sources)
+    if server is not None and (token := server.settings.get("token-file")):
+        yield Place(token, TOKEN, f"--token-file of {name}")
+    for pattern, kind in (
+        ("server/cred/encryption-config.json", ENCRYPTION),
+        ("server/token", TOKEN),
+        ("server/node-token", TOKEN),
+        ("server/agent-token", TOKEN),
+        ("server/tls/**", PKI),
+        ("server/cred/*.kubeconfig", KUBECONFIG),
+        ("server/cred/**", CONFIGURATION),
+        ("server/manifests/**", MANIFEST),
+        ("agent/pod-manifests/*", MANIFEST),
+    ):
+        yield Place(f"{data_dir}/{pattern}", kind)
+    yield Place(f"/etc/rancher/{name}/{name}.yaml", KUBECONFIG)
+    yield Place(f"/etc/rancher/{name}/**", CONFIGURATION)
+    yield Place("/etc/rancher/node/password", CONFIGURATION)  # the cluster refuses a known node with a new password
+    yield Place(f"/etc/systemd/system/{name}*.service*", CONFIGURATION)
+    yield from (Place(path, CONFIGURATION) for path in sources)
+
+
+def _k0s(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    """The content of `k0s backup`, without the bundles of images, which are too large."""
+    controller = found.k0s or k0s_snap.USUAL_CONTROLLER
+    yield from _encryption_in(files, [controller.configuration])
+    yield Place(f"{controller.data_dir}/pki/**", PKI)
+    yield Place(f"{controller.data_dir}/manifests/**", MANIFEST)
+    yield Place(f"{controller.data_dir}/helmhome/repositories.yaml", CONFIGURATION)
+    yield from (Place(path, CONFIGURATION) for path in (controller.configuration, *controller.sources))
+
+
+def _openshift(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    """The content of the archive of `cluster-backup.sh`: the resources of the revision of each static pod that runs."""
+    for program in CONTROL_PLANE:
+        manifest = f"{files.host_path(found.manifests)}/{program}-pod.yaml"
+        yield Place(manifest, MANIFEST, "the restore of OpenShift")
+        revision = re.search(rf"{STATIC_POD_RESOURCES}/{program}-pod-\d+", _text(files, manifest))
+        if revision is not None:
+            yield Place(f"{revision[0]}/{program}-pod.yaml", MANIFEST, manifest)
+            yield Place(f"{revision[0]}/secrets/encryption-config/*", ENCRYPTION)
+            yield Place(f"{revision[0]}/secrets/**", PKI)
+            yield Place(f"{revision[0]}/**", CONFIGURATION)
+
+
+def _microk8s(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    yield from _encryption_in(files, [microk8s.API_SERVER_FLAGS])
+    for directory, kind in (("certs", PKI), ("credentials", KUBECONFIG), ("args", CONFIGURATION)):
+        yield Place(f"{microk8s.DIRECTORY}/{directory}/**", kind)
+
+
+_FINDERS: Mapping[str, Callable[[HostFiles, EtcdHost], Iterator[Place]]] = {
+    "kubeadm": _kubeadm,
+    "k3s": lambda files, found: _rancher(files, k3s_rke2.K3S),
+    "rke2": lambda files, found: _rancher(files, k3s_rke2.RKE2),
+    "k0s": _k0s,
+    "kubespray": _kubespray,
+    "openshift": _openshift,
+    "microk8s": _microk8s,
+    "etcd": _etcd,
+}
+
+
+def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    """The files that the flags of the static pods name, and those of the control plane's units."""
+    for manifest in files.names(files.host_path(found.manifests), "[!.]*"):
+        try:
+            for container in read_pod(files.read(manifest)).containers:
+                program = next((name for name in CONTROL_PLANE if container.arguments_of(name) is not None), "")
+                words = container.arguments_of(program) if program else container.words
+                yield from _of_flags(files, program, words or (), container.on_host)
+        except (OSError, ValueError):  # discovery reports it; the backup must still have the key of its Secrets
+            yield from _encryption_in(files, [manifest])
+    for program in CONTROL_PLANE:
+        if program != "etcd":
+            yield from _of_unit(files, program)
+
+
+def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
+    """The files that the flags of a program's unit name, and the parts of the unit that no package has installed."""
+    unit = systemd_unit.find_unit(files, f"{program}.service")
+    if unit is not None:
+        with contextlib.suppress(OSError, ValueError):
+            service = systemd_unit.read_service(files, unit)
+            yield from _of_flags(files, program, service.arguments_of(program) or ())
+            yield from (Place(path, CONFIGURATION) for path in service.files if path.startswith("/etc/"))
+
+
+def _of_flags(
+    files: HostFiles, program: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
+) -> Iterator[Place]:
+    """The files that flags name. Keys and certificates of the control plane's own programs must exist."""
+    for flag, value in etcd_flags.of_words(words).items():
+        if not value.startswith("/") or _FILE_FLAG.fullmatch(flag) is None:
+            continue
+        if flag == _ENCRYPTION_FLAG:
+            kind = ENCRYPTION
+        elif value.endswith(_PKI_ENDINGS):
+            kind = PKI
+        else:
+            kind = KUBECONFIG if flag.endswith("kubeconfig") else CONFIGURATION
+        is_needed = program in CONTROL_PLANE and kind in (ENCRYPTION, PKI)
+        yield Place(on_host(value) or value, kind, f"--{flag} of {program}" if is_needed else "")
+        if program in CONTROL_PLANE and flag.endswith(("config", "config-file")) and kind != ENCRYPTION:
+            yield from _of_configuration(files, value, on_host)
+
+
+def _of_configuration(files: HostFiles, first: str, on_host: Callable[[str], str | None]) -> Iterator[Place]:
+    """The files that a configuration file names, and those that these name. A relative path begins beside its file."""
+    paths = [first]
+    for path in paths:  # the list grows
+        try:
+            fields = list(_file_fields(load_yaml(_text(files, on_host(path) or path))))
+        except ValueError:
+            continue  # the program does not start with this file either
+        for field, value in fields:
+            named = posixpath.normpath(posixpath.join(posixpath.dirname(path), value))
+            if field == _DIRECTORY_FIELD:
+                yield Place(f"{on_host(named) or named}/**", CONFIGURATION)
+                continue
+            if field == "tokenFile":
+                kind = TOKEN
+            elif field in ("path", "kubeConfigFile", "kubeconfig"):
+                kind = CONFIGURATION if field == "path" else KUBECONFIG
+                paths += [] if named in paths else [named]
+            else:
+                kind = PKI
+            yield Place(on_host(named) or named, kind)
+
+
+def _file_fields(node: object) -> Iterator[tuple[str, str]]:
+    if isinstance(node, list):
+        for item in node:
+            yield from _file_fields(item)
+    elif isinstance(node, dict):
+        for field, value in node.items():
+            if field in _FILE_FIELDS and isinstance(value, str) and value:
+                yield field, value
+            else:
+                yield from _file_fields(value)
+
+
+def _of_etcds(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    for etcd in found.found:
+        if etcd.kind is not InstallationKind.EXTERNAL:
+            yield from _of_etcd(files, etcd)
+
+
+def _of_etcd(files: HostFiles, etcd: Installation) -> Iterator[Place]:
+    """The settings of an etcd, its certificates and keys, the key of its CA, and the certificate of its administrator."""
+    for flag, path in etcd.paths.items():
+        if flag.endswith("-file") and flag != "config-file" and flag not in etcd.unmounted:
+            named = files.host_path(path)
+            yield Place(named, PKI, f"--{flag} of etcd")
+            if flag.endswith("trusted-ca-file"):
+                yield from (Place(key, PKI) for key in keys_of(named))
+            if "etcd" in (directory := posixpath.dirname(named)):  # not a directory such as /etc/ssl/certs
+                for certificate in (*files.names(directory, "*.crt"), *files.names(directory, "*.pem")):
+                    yield from (Place(own, PKI) for own in (certificate, *keys_of(certificate)))
+    for client in filter(None, (etcd.credentials.cert, etcd.credentials.key)):
+        yield Place(files.host_path(Path(client)), PKI)
+    for source in etcd.sources:
+        yield Place(files.host_path(source), MANIFEST if source == etcd.manifest else CONFIGURATION)
+
+
+def _encryption_in(files: HostFiles, settings: Iterable[str]) -> Iterator[Place]:
+    """The EncryptionConfiguration that a distribution passes on to its API server, in any of the spellings of its settings."""
+    for path in settings:
+        text = _text(files, path).replace("${SNAP_DATA}", microk8s.DIRECTORY)
+        for named in _ENCRYPTION_SETTING.findall(text):
+            yield Place(named, ENCRYPTION, f"--{_ENCRYPTION_FLAG} in {path}")
+
+
+def _text(files: HostFiles, path: str) -> str:
+    try:
+        return files.read(path)
+    except (OSError, ValueError):
+        return ""

@@ -1,0 +1,191 @@
+"""Checks the recovery kit while the cluster still runs: reports everything that a restore needs and that is missing.
+
+A verified point restores etcd's data, but a cluster needs more: an identity that opens the backup, the keys that encrypt values,
+the certificates and tokens of the control plane, a second copy, and the right release of etcd. Each missing part is a finding.
+Without an identity, the contents of the backup cannot be checked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from backstay.backups.companions.paths import ENCRYPTION, LAYOUTS, PKI, TOKEN
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.formats import mvcc
+from backstay.formats.encryption_metadata import KEY_PREFIX, name_of
+from backstay.repository import object_names
+from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.points.companions import Listing
+from backstay.repository.points.reader import PointReader
+from backstay.repository.trust.documents import TrustedRecipient
+from backstay.telemetry import Progress
+
+KIT_UNPROVEN = declare(
+    "kit-unproven",
+    Severity.WARNING,
+    "Nobody has recently tested whether an offline key, such as the one in the recovery kit, can decrypt the backups.",
+    "copy the offline key into a temporary FILE, run `backstay recipient test REPO --identity FILE`, and then delete FILE",
+)
+KIT_NO_SLOT = declare(
+    "kit-no-slot",
+    Severity.WARNING,
+    "One of the keys that should decrypt all backups cannot decrypt the newest backup.",
+    "run `backstay recipient rewrap REPO --identity FILE`, where FILE is a private key that can decrypt the backup. The command "
+    "lets the other keys decrypt the backup too",
+)
+KIT_SEALED = declare(
+    "kit-sealed",
+    Severity.NOTE,
+    "The newest backup could not be decrypted, so backstay did not check whether it contains the certificates "
+    "and keys that a restore needs.",
+    "specify the private key with --identity FILE or BACKSTAY_IDENTITY",
+)
+KIT_PKI_MISSING = declare(
+    "kit-pki-missing",
+    Severity.WARNING,
+    "The backup does not contain the certificate authorities of the cluster. If they are lost with the hosts, every certificate "
+    "and kubeconfig must be created again.",
+    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help-all` lists the other supported "
+    "distributions",
+)
+KIT_ENCRYPTION_MISSING = declare(
+    "kit-encryption-missing",
+    Severity.ERROR,
+    "The backup contains values that the API server has encrypted, but not the EncryptionConfiguration with the keys. If the keys "
+    "are lost with the hosts, nobody can read these values.",
+    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help-all` lists the other supported "
+    "distributions. Or keep a copy of the EncryptionConfiguration in another safe place",
+)
+KIT_STORE_KEY = declare(
+    "kit-store-key",
+    Severity.WARNING,
+    "`backstay serve` encrypted the values in the backup. Nobody can read these values without the server's key file "
+    "(--encryption-config), and backups do not contain that file.",
+    "keep a copy of the key file in a safe place, away from this host and from the backups",
+)
+KIT_NEEDS_SERVICE = declare(
+    "kit-needs-service",
+    Severity.NOTE,
+    "Values in the backup are encrypted with a key of a key-management service (KMS). A restore needs this "
+    "service and its key too.",
+    "make sure that the key in the KMS is not deleted together with the cluster",
+)
+KIT_TOKEN_MISSING = declare(
+    "kit-token-missing",
+    Severity.ERROR,
+    "The backup does not contain the server token of k3s or RKE2, which encrypts the bootstrap data in etcd.",
+    "on a server node, make a backup as root with --with-companions k3s (or rke2)",
+)
+KIT_COPIES_FEW = declare(
+    "kit-copies-few",
+    Severity.WARNING,
+    "backstay.toml lacks a recommended copy of the backups. By the 3-2-1 rule, you need two copies beside etcd itself, on "
+    "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
+    "copy that is readable without backstay.",
+    "add the missing copies to the `repositories` of the cluster in backstay.toml",
+)
+KIT_RELEASE_UNKNOWN = declare(
+    "kit-release-unknown",
+    Severity.NOTE,
+    "The backup does not record which release of etcd the cluster ran.",
+    "write down the release of etcd for a later restore; `backstay serve` can read the backup without this information",
+)
+
+_MAGIC = b"k8s:enc:"
+PROVEN_WITHIN = timedelta(days=180)
+
+
+@dataclass(frozen=True, slots=True)
+class Kit:
+    """The facts about a restore of the newest point of a cluster. A field is None if it could not be checked."""
+
+    point: Manifest
+    facts: PointFacts | None
+    recipients: tuple[TrustedRecipient, ...]
+    proven: Mapping[str, datetime]
+    with_slot: frozenset[str]
+    companions: Listing | None
+    providers: frozenset[str] | None
+    missing_copies: tuple[str, ...] | None
+
+    @property
+    def release(self) -> str:
+        """The release of etcd that the point came from; empty if unknown."""
+        return self.facts.source.get("version", "") if self.facts is not None else ""
+
+    @property
+    def kinds(self) -> frozenset[str]:
+        """The kinds of companions in the backup."""
+        return frozenset(file.kind for file in self.companions.files) if self.companions is not None else frozenset()
+
+
+def slots_of_epoch(slot_names: Sequence[str], point: Manifest) -> frozenset[str]:
+    """The recipients who have a slot for the key of `point`."""
+    epochs = {object_names.slot_epoch(slot.name) for slot in point.slots}
+    found = (object_names.slot_recipient(name) for name in slot_names if object_names.slot_epoch(name) in epochs)
+    return frozenset(key_name for key_name in found if key_name is not None)
+
+
+def encryption_providers(point: PointReader, progress: Progress) -> frozenset[str]:
+    """The providers (such as `kms`) and the store keys (such as `store-630dcd29`) with which values of the point are encrypted."""
+    progress.begin("looking for encrypted values", None)
+    found: set[str] = set()
+    for record in point.state():
+        progress.advance(len(record.value))
+        if _MAGIC in record.value:
+            value = mvcc.decode_key_value(record.value).value
+            if value.startswith(_MAGIC):
+                name = name_of(value)
+                is_of_store = name.startswith(KEY_PREFIX)
+                found.add(name if is_of_store else value[len(_MAGIC) :][:40].split(b":")[0].decode("ascii", "replace"))
+    return frozenset(found)
+
+
+def judge(kit: Kit, *, now: datetime, within: timedelta = PROVEN_WITHIN) -> tuple[Finding, ...]:
+    """A finding for each thing that a restore would lack."""
+    found: list[Finding] = []
+    for recipient in kit.recipients:
+        proven = kit.proven.get(recipient.id)
+        if recipient.offline and (proven is None or now - proven > within):
+            found.append(
+                KIT_UNPROVEN.at(recipient.label, "never tested" if proven is None else f"last tested {proven:%Y-%m-%d}")
+            )
+        if recipient.id not in kit.with_slot:
+            found.append(KIT_NO_SLOT.at(recipient.label, f"this recipient cannot decrypt the backup {kit.point.id}"))
+    if kit.missing_copies:
+        found.append(KIT_COPIES_FEW.at(kit.point.cluster, "; ".join(kit.missing_copies)))
+    if kit.facts is None:
+        return (*found, KIT_SEALED.at(kit.point.id, "none of the given private keys can decrypt the backup"))
+    return (*found, *_judge_contents(kit))
+
+
+def _judge_contents(kit: Kit) -> list[Finding]:
+    found: list[Finding] = []
+    where = kit.point.id
+    layouts = set(kit.companions.layouts) if kit.companions is not None else set()
+    if PKI not in kit.kinds:
+        found.append(
+            KIT_PKI_MISSING.at(
+                where,
+                "only the data of etcd was backed up"
+                if kit.companions is None
+                else "no certificates were stored with the backup",
+            )
+        )
+    store_keys = sorted(provider for provider in kit.providers or () if provider.startswith(KEY_PREFIX))
+    if store_keys:
+        found.append(KIT_STORE_KEY.at(where, f"names of the keys that encrypted the values: {', '.join(store_keys)}"))
+    if providers := (kit.providers or frozenset()) - {*store_keys}:
+        text = ", ".join(sorted(providers))
+        if ENCRYPTION not in kit.kinds:
+            found.append(KIT_ENCRYPTION_MISSING.at(where, f"no key for the values encrypted by {text}"))
+        if "kms" in providers:
+            found.append(KIT_NEEDS_SERVICE.at(where, f"values are encrypted by {text}"))
+    for name in sorted(layouts & {name for name, layout in LAYOUTS.items() if TOKEN in layout.needed}):
+        if TOKEN not in kit.kinds:
+            found.append(KIT_TOKEN_MISSING.at(where, f"no token of {name} was stored with the backup"))
+    if not kit.release:
+        found.append(KIT_RELEASE_UNKNOWN.at(where, "the backup was made from a file or a directory"))
+    return found

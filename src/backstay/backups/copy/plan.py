@@ -1,0 +1,214 @@
+"""Compares a repository with its copy: lists what the copy lacks, and checks that the common objects are equal.
+
+A copy is the same repository at another place, with the same id and the same bytes. Encrypted objects stay encrypted,
+so no identity is needed. Maintenance runs only at the source, and its commits are copied. A sweep of the copy then
+deletes what the source has deleted. Runs that no point needs are not copied, nor are leases and pins, which belong to
+one place. Called by `run`, and by `copy --dry-run`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Set
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.backups.retention.policy_check import every_point
+from backstay.blobs.interface import Blob, BlobStore, read_all
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.crypto.signatures import LARGEST_DOCUMENT
+from backstay.repository import object_names
+from backstay.repository.archive.garbage import garbage_batches
+from backstay.repository.archive.index import batches_in
+from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.notes.write_offs import written_off
+from backstay.repository.repository import Repository, sha256_text
+from backstay.repository.retention import holds
+
+_STAYS = ("gc/", "pins/")
+"""The beginnings of the names of leases and pins, which are not copied."""
+
+_RUN = re.compile(object_names.RUN)
+
+
+@dataclass(frozen=True, slots=True)
+class CopyPlan:
+    """The `missing` objects of the target, in the order of copying.
+
+    `present` is how many objects the target already has. `absent` are runs that the source itself lacks.
+    """
+
+    source: str
+    target: str
+    missing: tuple[Blob, ...]
+    present: int
+    absent: tuple[str, ...]
+    points: int
+    """How many points the copy will add to the target."""
+    batches: frozenset[str] = frozenset()
+    """The names of the archive's batches. A damaged batch must not keep the backups from being copied."""
+    cut_short: tuple[str, ...] = ()
+    """The batches that are damaged at the target."""
+
+    @property
+    def missing_bytes(self) -> int:
+        """Bytes to copy."""
+        return sum(blob.size for blob in self.missing)
+
+
+def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -> CopyPlan:
+    """Compare `repository`, whose `catalogue` is sound, with `target`.
+
+    Raises `COPY_DIVERGED` if an object differs, and the stores' own errors.
+    """
+    here = {blob.name: blob for blob in repository.store.list() if not blob.name.startswith(_STAYS)}
+    there = {blob.name: blob for blob in target.list() if not blob.name.startswith(_STAYS)}
+    _refuse_another(repository, target, there)
+    _refuse_diverged(catalogue, target, there, here.keys())
+    sizes = {name: blob.size for name, blob in here.items()}
+    needed = {run.name for point in every_point(catalogue, sizes) for run in point.runs}
+    batches = _batches(repository, catalogue, here, there)
+    losses = written_off(repository)
+    lost = {
+        name
+        for name in filter(object_names.is_run, losses.files)
+        if name not in here or repository.damage_reports.is_damaged(name, object_names.run_sha256(name))
+    }
+    order = list(_order(here, catalogue, (needed | _runs_awaiting_sweep(catalogue, sizes) | batches) - lost))
+    resized = [name for name in order if name in there and there[name].size != here[name].size]
+    changed = [name for name in resized if name not in batches and name not in losses.slots]
+    if changed:
+        raise _diverged(
+            target,
+            f"`{changed[0]}` has {there[changed[0]].size} bytes at the target, {here[changed[0]].size} at the source",
+        )
+    missing = tuple(here[name] for name in order if name not in there)
+    new = [point for point in catalogue.points if point.where not in there]
+    return CopyPlan(
+        repository.store.location,
+        target.location,
+        missing,
+        len(order) - len(missing),
+        tuple(sorted(needed - lost - here.keys())),
+        len(new),
+        frozenset(batches),
+        tuple(name for name in resized if name in batches and there[name].size < here[name].size),
+    )
+
+
+def _batches(
+    repository: Repository, catalogue: Catalogue, here: Mapping[str, Blob], there: Mapping[str, Blob]
+) -> set[str]:
+    """The batches of the archive that the timeline may need. Those that the target has already are not judged."""
+    batches = batches_in(here.values(), catalogue.named_runs)
+    new = [blob for blob in batches if blob.name not in there]
+    garbage = garbage_batches(repository, catalogue, list(here.values()), new)
+    return {blob.name for blob in batches} - {blob.name for blobs in garbage.values() for blob in blobs}
+
+
+def _runs_awaiting_sweep(catalogue: Catalogue, sizes: Mapping[str, int]) -> set[str]:
+    """The replaced runs and dropped history that still exist at the source.
+
+    They are copied too, until a sweep has confirmed that they can be deleted.
+    """
+    named = {manifest.where: manifest for manifest in chain(catalogue)}
+    found = set()
+    for point in every_point(catalogue, sizes):
+        found |= {run.name for run in as_stored(point, sizes).runs}
+        found |= {run.name for run in named[point.where].of_kind(ObjectClass.HISTORY)}
+    return found
+
+
+def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[str, Blob]) -> None:
+    """Raise `COPY_DIVERGED` if the target is another repository, and `REPOSITORY_EXISTS` if it has only unrelated files."""
+    public = [name for name in there if name == object_names.DESCRIPTION or object_names.trust_number(name) is not None]
+    for name in public:
+        if _content(target, name) != _content(repository.store, name):
+            raise _diverged(target, f"`{name}` has other content at the target")
+    if there and not public:
+        raise errors.REPOSITORY_EXISTS.error(
+            "the target already contains files that do not belong to a copy of this repository",
+            where=target.location,
+            why=f"one of these files is `{min(there)}`",
+            next_step="choose an empty location for the copy",
+        )
+
+
+def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str, Blob], here: Set[str]) -> None:
+    """Raise `COPY_DIVERGED` unless each manifest of the target is equal to that of the source, or was removed at the source.
+
+    A manifest that is `here` but not in the catalogue was made after the catalogue was read, and another process has copied it.
+    """
+    known = {(manifest.lineage, manifest.sequence): manifest.sha256 for manifest in chain(catalogue)}
+    first: dict[str, int] = {}
+    for lineage, sequence in known:
+        first[lineage] = min(first.get(lineage, sequence), sequence)
+    for name in sorted(there):
+        position = object_names.parse_manifest_name(name)
+        if position is None or (position[0] in first and position[1] < first[position[0]]):
+            continue
+        if position not in known:
+            if name in here:
+                continue
+            raise _diverged(target, f"`{name}` exists only at the target: the source has no such manifest")
+        # Each manifest holds the hash of its predecessor, so comparing the newest one of a lineage is enough.
+        following = object_names.manifest(position[0], position[1] + 1)
+        if following not in there and sha256_text(_content(target, name) or b"") != known[position]:
+            raise _diverged(target, f"`{name}` has other content at the target")
+
+
+def chain(catalogue: Catalogue) -> Iterator[Manifest]:
+    """Every manifest, including those of revoked writers, in the order of each lineage."""
+    for lineage in catalogue.lineages:
+        yield from sorted((*lineage.manifests, *lineage.ignored), key=lambda manifest: manifest.sequence)
+
+
+def _order(here: Mapping[str, Blob], catalogue: Catalogue, needed: Set[str]) -> Iterator[str]:
+    """The names of all objects for the copy. An object comes after those that it refers to, so all runs come before manifests."""
+    yield from sorted(name for name in here if object_names.trust_number(name) is not None)
+    if object_names.DESCRIPTION in here:
+        yield object_names.DESCRIPTION
+    yield from sorted(name for name in here if name.startswith(object_names.CONFIRMATIONS))
+    yield from sorted(name for name in here if object_names.slot_kind(name) is not None)
+    yield from sorted(name for name in here if name in needed)
+    # An interrupted copy must not have a backup without its hold.
+    yield from sorted(name for name in here if name.startswith(holds.PREFIX))
+    yield from (manifest.where for manifest in chain(catalogue) if manifest.where in here)
+    others = (
+        object_names.TRUST,
+        object_names.CONFIRMATIONS,
+        object_names.KEYS,
+        object_names.RUNS,
+        object_names.MANIFESTS,
+        holds.PREFIX,
+    )
+    yield from sorted(name for name in here if name.startswith(object_names.PREFIXES) and not name.startswith(others))
+
+
+def _content(store: BlobStore, name: str) -> bytes | None:
+    try:
+        return read_all(store, name, limit_bytes=LARGEST_DOCUMENT)
+    except errors.BlobNotFound:
+        return None
+
+
+def _diverged(target: BlobStore, why: str) -> errors.BackstayError:
+    return errors.COPY_DIVERGED.error(
+        "the repository at the target is not a copy of the source, so nothing was copied",
+        where=target.location,
+        why=why,
+    )
+
+
+def wanted_sha256(name: str, slots: Mapping[str, str]) -> str:
+    """The SHA-256 that an object must have; empty for a signed document, whose readers check the signature."""
+    if _RUN.fullmatch(name):
+        return object_names.run_sha256(name)
+    return slots.get(name, "")
+
+
+def slot_hashes(catalogue: Catalogue) -> Mapping[str, str]:
+    """The SHA-256 of every slot that a manifest names."""
+    return {slot.name: slot.sha256 for manifest in chain(catalogue) for slot in manifest.slots}

@@ -1,0 +1,119 @@
+"""Copies the missing objects.
+
+Each object is hashed while it is copied, and is not stored if its SHA-256 is wrong. Runs are copied before the manifests that
+name them. So an interrupted copy lists only complete points, and the next call continues it. Nothing at the target is overwritten
+or deleted.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterator
+from contextlib import closing, suppress
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.backups.copy.plan import CopyPlan, chain, make_plan, slot_hashes, wanted_sha256
+from backstay.blobs.interface import Blob, BlobStore
+from backstay.crypto.object_encryption import damaged
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
+from backstay.repository.lineage.commit import put_once, put_run
+from backstay.repository.notes.write_offs import written_off
+from backstay.repository.repository import Repository, open_repository
+from backstay.repository.run.reader import missing
+from backstay.telemetry import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class CopyReport:
+    """The copied objects, and the target with its new catalogue, opened without an identity."""
+
+    plan: CopyPlan
+    copied_objects: int
+    copied_bytes: int
+    target: Repository
+    catalogue: Catalogue
+    damaged_batches: tuple[str, ...] = ()
+    """The batches that the target does not have intact."""
+
+
+def copy_repository(
+    repository: Repository, target: BlobStore, *, progress: Progress, begin: Callable[[], None] = lambda: None
+) -> CopyReport:
+    """Copy everything to `target` that it lacks.
+
+    No identity is needed. `begin` is called after the comparison, before anything is written. Raises the errors of `make_plan`,
+    an error for a damaged catalogue, `OBJECT_DAMAGED` for an object with a wrong SHA-256, `OBJECT_MISSING` if the target has
+    lost an object that it accepted, and the stores' own errors.
+    """
+    catalogue = read_catalogue(repository).require_sound()
+    plan = make_plan(repository, catalogue, target)
+    slots = {**slot_hashes(catalogue), **written_off(repository).slots}
+    documents = _documents(catalogue)
+    begin()
+    progress.begin("copying", plan.missing_bytes)
+    copied, skipped = list[Blob](), list[str]()
+    for blob in plan.missing:
+        wanted = wanted_sha256(blob.name, slots) or documents.get(blob.name, "")
+        try:
+            _copy(repository.store, target, blob.name, blob.size, wanted, progress)
+        except errors.ObjectDamaged:
+            if blob.name not in plan.batches:
+                raise
+            skipped.append(blob.name)
+        else:
+            copied.append(blob)
+    opened, listed = _compared(repository, catalogue, target)
+    return CopyReport(plan, len(copied), sum(blob.size for blob in copied), opened, listed, (*skipped, *plan.cut_short))
+
+
+def _documents(catalogue: Catalogue) -> dict[str, str]:
+    """The SHA-256 of every manifest in the checked chains, by its name."""
+    return {manifest.where: manifest.sha256 for manifest in chain(catalogue)}
+
+
+def _copy(source: BlobStore, target: BlobStore, name: str, size: int, sha256: str, progress: Progress) -> None:
+    def checked() -> Iterator[bytes]:
+        digest, seen = hashlib.sha256(), 0
+        try:
+            with closing(source.get(name)) as chunks:
+                for chunk in chunks:
+                    digest.update(chunk)
+                    seen += len(chunk)
+                    progress.advance(len(chunk))
+                    yield chunk
+        except errors.BlobNotFound as problem:
+            raise missing(name, source) from problem  # a sweep may have deleted it since it was listed
+        if seen != size or (sha256 and digest.hexdigest() != sha256):
+            # This error reaches `put`, which then stores nothing.
+            raise damaged(name, f"it has {seen} bytes and the SHA-256 {digest.hexdigest()}")
+
+    if object_names.parse_manifest_name(name) is not None:
+        # Another process may have stored this manifest meanwhile. Then both must be equal.
+        if not put_once(target, name, b"".join(checked())):
+            raise errors.COPY_DIVERGED.error(
+                "another program changed the target during the copy",
+                where=target.location,
+                why=f"`{name}` now differs from the source",
+            )
+        return
+    with suppress(errors.BlobExists):
+        put_run(target, name, checked, size)
+    if target.stat(name).size != size:
+        raise errors.OBJECT_MISSING.error(
+            f"`{name}` is missing or incomplete at the target, although the storage confirmed the upload",
+            where=target.location,
+            next_step="check the free space and the log of the storage at the target, then copy to an empty location",
+        )
+
+
+def _compared(repository: Repository, catalogue: Catalogue, target: BlobStore) -> tuple[Repository, Catalogue]:
+    """Open the target, and check that it has all manifests of the source."""
+    opened = open_repository(target, (), roots=repository.description.root)
+    copied = read_catalogue(opened).require_sound()
+    if not _documents(catalogue).items() <= _documents(copied).items():
+        raise errors.COPY_DIVERGED.error(
+            "after the copy, the list of backups at the target differs from the source", where=target.location
+        )
+    return opened, copied

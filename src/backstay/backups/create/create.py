@@ -1,0 +1,429 @@
+"""Makes one backup of a store, in five steps.
+
+    inspect   check structure, records and HashKV; refuse an unsound store
+    compute   find the records to keep and their digests; build and hash the canonical file, without writing it (`computing`)
+    commit    write the runs and the manifest (`repository.writing`)
+    hold      keep the backup before this one, if this one does not continue it (`comparison`)
+    remember  store the memory of this point, which makes the next backup incremental
+
+Called by `backstay backup` with a store on disk: a snapshot that was just saved, an older file, or a data directory.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping
+from contextlib import ExitStack
+from dataclasses import field
+from datetime import datetime
+from itertools import pairwise
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.archive.root_backup import archive_directory, put_root
+from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
+from backstay.backups.create.changed_records import Computing
+from backstay.backups.create.comparison import BACKUP_NOT_REMEMBERED, Comparer
+from backstay.backups.create.continuity import CountsSince, first_lineage
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.recovery_entries import recovery_entries
+from backstay.blobs.capability_probe import require_writable
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.crypto.signatures import SigningKey
+from backstay.durable import LocalDisk, require_room
+from backstay.errors import FormatError
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import advice
+from backstay.formats import hashkv, schema
+from backstay.formats.bbolt import Buffer, Leaf
+from backstay.formats.encryption_metadata import decode_sealing_note
+from backstay.formats.hashkv import CURRENT_RULE, HashKV
+from backstay.history.breaks import Break
+from backstay.history.last_backups import LastBackup
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.repository import compression, object_names
+from backstay.repository.compression import BASE_LEVEL, pack
+from backstay.repository.lineage.commit import require_seen
+from backstay.repository.lineage.lineage_ids import lineage_id
+from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
+from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
+from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
+from backstay.repository.points.incremental import BaseRule, newest_lineage
+from backstay.repository.points.store_keys import with_store_keys
+from backstay.repository.points.writer import back_up
+from backstay.repository.record.events import record_backup
+from backstay.repository.records import record_of
+from backstay.repository.repository import Entropy, Repository
+from backstay.runtime import native
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.inspect import Inspection, Trailer, inspect
+from backstay.snapshot.members import members_of
+from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened.downloads import shown
+from backstay.snapshot.verify import Level, judge
+from backstay.sources.key_text import key_text
+from backstay.telemetry import Progress
+from backstay.text.values import size_text
+
+SLOT_MISSING = declare(
+    "slot-missing",
+    Severity.WARNING,
+    "Vault or AWS KMS did not answer during the backup, so you cannot decrypt this backup with that service. The other keys of "
+    "the repository can decrypt it.",
+    "repair the connection from this host to the key service; then run `backstay recipient rewrap REPO --identity FILE`, so that "
+    "the key service can decrypt existing backups too",
+)
+
+_HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
+"""Damage of the list of free pages, which is not needed to read records."""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOptions:
+    """The options of a backup. `source` describes where the store came from, and is stored with the point."""
+
+    cluster: str
+    source: Mapping[str, str]
+    tags: tuple[str, ...] = ()
+    rule: BaseRule = field(default_factory=lambda: BaseRule(is_readable=True))
+    companions: CompanionSet | None = None
+    max_key_loss: float = MAX_KEY_LOSS
+    began: datetime | None = None
+    """When the reading of a running etcd began, if that is not the time of the point."""
+    counts_elsewhere: CountsSince = lambda _: ()
+    """The counts of keys that the other repositories of the cluster have recorded."""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupReport:
+    """The new point, the duration, and the findings. `broken` is the break between the last backup and this one."""
+
+    point: CommittedPoint
+    seconds: float
+    findings: tuple[Finding, ...]
+    broken: Break | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class BackupPlan:
+    """The plan of a backup."""
+
+    cluster: str
+    revision: int
+    compact_revision: int
+    keys: int
+    records: int
+    new_revisions: int | None
+    base_reason: str
+    findings: tuple[Finding, ...]
+
+
+def plan(
+    store: OpenedStore, options: BackupOptions, state: WriterState, *, clock: Clock, progress: Progress
+) -> BackupPlan:
+    """Predict what `run` would do with this store; writes nothing. Raises `SOURCE_UNSOUND`, `STATE_UNUSABLE`."""
+    inspection, found = examine(store, progress)
+    memory = state.memory(options.cluster)
+    reason = "this host has no record of an earlier backup"
+    if memory is not None:
+        reason = options.rule.reason(memory, clock.now())
+    return BackupPlan(
+        options.cluster,
+        inspection.current_revision,
+        inspection.compact_revision,
+        inspection.records.key_count,
+        inspection.records.record_count,
+        None if memory is None else inspection.current_revision - memory.revision,
+        reason,
+        found,
+    )
+
+
+def run(
+    repository: Repository,
+    store: OpenedStore,
+    options: BackupOptions,
+    state: WriterState,
+    *,
+    clock: Clock,
+    entropy: Entropy,
+    spill: Path,
+    progress: Progress,
+    proven: HashKV | None = None,
+    taken: datetime | None = None,
+    computing: Computing | None = None,
+    waits_for_archive: bool = True,
+    differs: str = "",
+) -> BackupReport:
+    """Make a point of `store`. If `save` has just proven the store, `proven` is its HashKV, and the store is not inspected again.
+
+    `taken` is the time at which the source was read, and becomes the time of the point; the default is now. `computing` is shared
+    if the same source is backed up to several repositories. If an archive follows the cluster on this host, the point gets every
+    record since the last point; `waits_for_archive` is false for the backup from which the archive begins.
+
+    Raises `SOURCE_UNSOUND`, `SIGNING_KEY_INVALID`, `STATE_UNUSABLE`, `TARGET_FULL`, the errors of `repository.writing.back_up`,
+    and `FormatError` for a file that changed while it was read.
+    """
+    began = clock.monotonic()
+    require_cluster(options.cluster)
+    state.see_trust(repository)
+    key = trusted_key(repository, state)
+    found: tuple[Finding, ...] = ()
+    with ExitStack() as stack:
+        computing = computing or stack.enter_context(Computing())
+        if proven is None:
+            if not store.path.is_dir():  # `begin` does not read the log of a data directory
+                computing.begin(store.place)
+            inspection, found = examine(store, progress, classifies=True)
+            computing.learn(inspection.classification)
+            proven = inspection.hash_kv
+        else:
+            refuse_too_large(store)
+        if proven is None:
+            raise errors.SOURCE_UNSOUND.error(
+                "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so no backup was made",
+                where=shown(store.path),
+            )
+        progress.begin("computing the file", None)
+        if native.absent is None:
+            computing.fingerprint(store)  # while a thread still builds the file
+        classification, built = computing.of(store)
+        fingerprint = computing.fingerprint(store)
+    hash_kv = HashFacts(proven.hash, proven.revision, proven.compact_revision)
+    now = taken if taken is not None else clock.now()
+    archive = archive_directory(state.directory, options.cluster)
+    memory = state.memory(options.cluster)
+    if memory is None or options.rule.reason(memory, now):
+        require_room_for_base(store.database.buffer, built.size, spill, repository.store.location)
+    cluster_id = options.source.get("cluster", "")
+    remembered = state.last_backups(options.cluster).read()
+    new = LastBackup(
+        id="",
+        name="",
+        cluster=options.cluster,
+        location=repository.store.location,
+        time=now,
+        members=members_of(store),
+        state=fingerprint,
+        cluster_id=cluster_id,
+        endpoint=options.source.get("endpoint", ""),
+    )
+    comparer = Comparer(
+        repository, state, options.cluster, options.max_key_loss, clock, entropy, options.counts_elsewhere
+    )
+    compared = comparer.begin(new, memory, options.began or now)
+    continuity = compared.continuity
+    if memory is not None and compared.adopted_lineage not in ("", memory.lineage):
+        memory = None
+    lineage = ""
+    if memory is None and continuity.differs:  # an emptied etcd has the cluster id of the history that it has left
+        lineage = continuity.lineage or lineage_id(entropy(8), cluster_id)
+    elif memory is None:
+        lineage = first_lineage(repository, fingerprint, options.cluster, cluster_id, entropy)
+    committed = back_up(
+        repository,
+        store,
+        classification,
+        BackupDraft(
+            options.cluster,
+            FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
+            hash_kv,
+            with_store_keys(options.source, _store_keys(store)),
+            options.tags,
+            None
+            if options.companions is None
+            else CompanionsDraft(options.companions, state.companions(options.cluster)),
+            lineage=lineage,
+            differs=differs or continuity.differs,
+            next_lineage=continuity.lineage,
+            comparison=compared.comparison,
+            archived=SpooledHistory(archive, repository, clock, PATIENCE_SECONDS if waits_for_archive else 0.0),
+        ),
+        memory,
+        Writer(key, state.epoch(repository, now, entropy), now, entropy, spill, progress, options.rule),
+    )
+    memory = None  # free the old memory before the new one is stored: with millions of records, each is large
+    comparer.finish(compared, committed.manifest)
+    forgotten = _remember(state, committed, options, entropy)
+    _tell_archive(state, committed, store)
+    unstored = {finding.code: finding for finding in (*comparer.findings, *forgotten)}
+    findings = (*found, *_missing_slots(repository, committed.manifest), *unstored.values())
+    seconds = clock.monotonic() - began
+    recoveries = recovery_entries(repository, committed.manifest, fingerprint, remembered)
+    record_backup(
+        repository, committed.manifest, key, seconds=seconds, keys=fingerprint.counted_keys, others=recoveries
+    )
+    return BackupReport(committed, seconds, findings, comparer.broken)
+
+
+def _store_keys(store: OpenedStore) -> tuple[str, ...]:
+    """The names of the keys with which `backstay serve` encrypts the values; none for other stores."""
+    note = store.item(schema.META, schema.SEALING)
+    return decode_sealing_note(note).names if note is not None else ()
+
+
+def _remember(
+    state: WriterState, committed: CommittedPoint, options: BackupOptions, entropy: Entropy
+) -> tuple[Finding, ...]:
+    """Remember a point. A failure is only a finding: as an error, it would make the host repeat the backup again and again."""
+    try:
+        state.see(committed.manifest)
+        state.remember(committed.memory)
+        for run in committed.manifest.of_kind(ObjectClass.COMPANIONS):
+            if options.companions is not None:
+                stored = StoredCompanions(options.companions.digest, committed.memory.base.name, run)
+                state.remember_companions(options.cluster, stored, entropy)
+    except errors.BackstayError as problem:
+        return (BACKUP_NOT_REMEMBERED.at(committed.manifest.id, str(problem)),)
+    return ()
+
+
+def _tell_archive(state: WriterState, committed: CommittedPoint, store: OpenedStore) -> None:
+    """If this host has an archive, let it continue from the new point. After an error, it still follows the previous point."""
+    manifest, revision = committed.manifest, committed.facts.revision
+    directory = archive_directory(state.directory, manifest.cluster)
+    if directory.is_dir():
+        with contextlib.suppress(errors.BackstayError):
+            records = (record_of(*element) for element in store.elements(revision))
+            put_root(LocalDisk(), directory, manifest.lineage, manifest.sequence, revision, records, _store_keys(store))
+
+
+def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
+    """The key of this host. Raises `SIGNING_KEY_INVALID` or `WRITER_REVOKED` if the repository does not trust it."""
+    state.settle(repository)
+    key = state.signing_key()
+    writer = repository.trust.writer(key.public)
+    if writer is None:
+        raise errors.SIGNING_KEY_INVALID.error(
+            "the repository does not trust the signing key of this host",
+            where=str(state.directory),
+            why=f"the key {key.public} is not among the valid keys of the repository",
+            next_step=advice(
+                "create a trusted key for this host: `backstay admit REPO --root-key KIT`, with the recovery kit as KIT"
+            ),
+        )
+    if writer.revoked is not None:
+        raise errors.WRITER_REVOKED.error(
+            f"the signing key of this host ({writer.label}) was revoked, so this host can no longer add backups",
+            where=str(state.directory),
+            why=f"the repository lists the key {key.public} as revoked",
+            next_step=advice(
+                "find out why the key was revoked; if this host is safe, create a new key: "
+                "`backstay admit REPO --writer NEW_NAME --root-key KIT`, with the recovery kit as KIT"
+            ),
+        )
+    return key
+
+
+def require_ready(repository: Repository, state: WriterState, cluster: str) -> None:
+    """Make the checks of `run` that need no snapshot, and try to write. Raises the error with which the next backup would fail."""
+    state.see_trust(repository)
+    trusted_key(repository, state)
+    if (memory := state.memory(cluster)) is None:
+        newest_lineage(repository, cluster, "")
+    else:
+        require_seen(repository, memory.lineage, memory.sequence, memory.head)
+    require_writable(repository.store)
+
+
+def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
+    """A finding for each recipient whose key service did not answer."""
+    there = {object_names.slot_recipient(slot.name) for slot in manifest.slots}
+    return [
+        SLOT_MISSING.at(
+            manifest.id,
+            f"the key service of {recipient.label} did not answer; its public key is {recipient.public}",
+        )
+        for recipient in repository.trust.recipients
+        if manifest.slots and recipient.id not in there
+    ]
+
+
+def examine(
+    store: OpenedStore, progress: Progress, *, classifies: bool = False
+) -> tuple[Inspection, tuple[Finding, ...]]:
+    """Inspect a store, and refuse one that must not be backed up. `classifies` as in `inspect`.
+
+    Raises `SOURCE_UNSOUND`, and `RECORD_TOO_LARGE` before the whole store is read.
+    """
+    with contextlib.suppress(FormatError):  # the inspection describes damage better
+        refuse_too_large(store)
+    inspection = inspect(store, with_hash_kv=CURRENT_RULE, classifies=classifies, progress=progress)
+    level = Level.COHERENT
+    found = tuple(
+        finding for check in judge(inspection, level, opening=store.findings) for finding in check.findings
+        if finding.code not in _HARMLESS
+    )  # fmt: skip
+    wrong = [finding for finding in found if finding.severity is Severity.ERROR]
+    if inspection.trailer is Trailer.WRONG or wrong or inspection.nested_buckets or inspection.root_strays:
+        first = str(wrong[0]) if wrong else "the file contains data that etcd never writes"
+        raise errors.SOURCE_UNSOUND.error(
+            "the snapshot is damaged, so no backup was made", where=shown(store.path), why=first
+        )
+    return inspection, found
+
+
+# --- the largest record ---
+#
+# Refuses a store with a record that is too large for a repository, before the backup reads the whole store.
+#
+# etcd accepts values of any size that `--max-request-bytes` allows. A repository has a limit, so that readers need a bounded amount
+# of memory (`docs/reference/limits.md`).
+
+
+def refuse_too_large(store: OpenedStore) -> None:
+    """Raise `RECORD_TOO_LARGE` for a record above the limit, and `FormatError` for a damaged page.
+
+    A large record takes many pages, and only the first one has a number in the tree. So only pages before a gap in these numbers
+    are read.
+    """
+    database, limit = store.database, compression.LARGEST_CONTENT
+    for number, following in pairwise((*sorted(store.leaf_numbers()), database.meta.high_water)):
+        if (following - number) * database.page_size <= limit:
+            continue
+        page = database.page(number)
+        for _, key, value, end in Leaf(page).spans() if page.is_leaf else ():
+            if end - key > limit:
+                key_name = key_text(hashkv.user_key(page.buffer, value, end))
+                raise errors.RECORD_TOO_LARGE.error(
+                    f"the value of `{key_name}` is too large for a repository",
+                    where=shown(store.path),
+                    why=f"the key and its value take {size_text(end - key)}, and the limit is {size_text(limit)}",
+                )
+
+
+# --- free space ---
+#
+# Checks for free space before a full backup is written: in a repository on a disk, else in the scratch directory of this host.
+#
+# The packed size is estimated from samples of the source. Sorted by key, records compress better than the samples, so only half of
+# the estimate is required. A backup that fits is never refused.
+
+
+_SAMPLES, _SAMPLE_BYTES = 64, 64 << 10
+_WORTH_ASKING = 64 << 20
+
+
+def require_room_for_base(source: Buffer, size: int, scratch: Path, location: str) -> None:
+    """Raise `TARGET_FULL` if there is no room for a base of `source`, which has `size` bytes without free pages.
+
+    `location` is that of the repository. If it is a directory, the base is written there directly.
+    """
+    if size < _WORTH_ASKING:
+        return
+    needed = int(size * _packed_share(source) / 2)
+    repository = Path(location)
+    if repository.is_dir():
+        require_room(repository, needed, "the full backup")
+    else:
+        require_room(
+            scratch, needed, "the full backup", next_step="choose a directory with more free space: --scratch DIR"
+        )
+
+
+def _packed_share(source: Buffer) -> float:
+    """The estimated ratio of packed to unpacked bytes."""
+    offsets = range(0, len(source), max(len(source) // _SAMPLES, _SAMPLE_BYTES))
+    samples = [bytes(source[offset : offset + _SAMPLE_BYTES]) for offset in offsets]
+    return sum(len(pack(sample, BASE_LEVEL)) for sample in samples) / max(1, sum(map(len, samples)))

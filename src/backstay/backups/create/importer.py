@@ -1,0 +1,349 @@
+"""Imports backup files: makes a point of each, with its original time, the oldest first.
+
+    plan      find the files and their times, leave out those that were imported before, and verify the others
+    run       open, verify and commit one file after the other; a bad file is reported and skipped
+
+If a file continues the history of the previous file, only new records are stored; otherwise a new lineage begins. Imported
+points never come between existing ones: older files get a separate lineage. An import can be repeated: it skips a file if
+the cluster has a point with the same time, even a marked one. If a sweep has deleted the point, the file is imported again.
+An import does not change the state of this host. If two imports run at once, one ends with an error (`others`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta, tzinfo
+from enum import Enum
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.create.changed_records import compute
+from backstay.backups.create.create import examine
+from backstay.backups.folder.clusters import Cluster, ClusterSorter
+from backstay.backups.folder.scan import UNAVAILABLE, BucketFolder, Candidate, FileRole, find_candidates
+from backstay.backups.folder.survey import DAMAGE, NO_ACCESS
+from backstay.backups.folder.timestamps import DateOrder, TimeSource, UnclearDate, dated_path
+from backstay.crypto.signatures import SigningKey
+from backstay.errors.known_values import known
+from backstay.errors.suggest import advice
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import Catalogue, is_authorized, read_catalogue, read_manifest
+from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
+from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
+from backstay.repository.points.writer import back_up
+from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.repository import Entropy, Repository, new_epoch
+from backstay.runtime.clock import Clock
+from backstay.snapshot.inspection import Inspection
+from backstay.snapshot.opened import OpenedStore, Unpacking, open_store
+from backstay.snapshot.opened.downloads import shown
+from backstay.sources.bucket import BucketFile
+from backstay.telemetry import Progress
+
+_FUTURE = timedelta(minutes=5)
+_LEFT_ALONE = (FileRole.BESIDE, FileRole.UNFINISHED)
+_BAD_FILE = (*DAMAGE, *NO_ACCESS)
+_MARKED = "retention has marked it for deletion; `backstay retention undelete` brings it back"
+
+
+class Fate(Enum):
+    """The result for one file."""
+
+    NEW = "to import"
+    IMPORTED = "imported"
+    PRESENT = "there already"
+    REFUSED = "refused"
+
+
+@dataclass(frozen=True, slots=True)
+class ImportFile:
+    """One file, with its time, its compression or encryption, and its fate. `why` has the reason."""
+
+    path: Path
+    size: int
+    time: datetime
+    time_source: TimeSource
+    packing: str
+    fate: Fate
+    why: str = ""
+    point: Manifest | None = None
+    revision: int = 0
+    new_bytes: int = 0
+    base_reason: str = ""
+    remote: BucketFile | None = None
+    reason: str = ""
+    """A shorter form of `why`, without the path."""
+
+
+@dataclass(frozen=True, slots=True)
+class ImportReport:
+    """All files, oldest first; `beside` are the other files in the folders."""
+
+    files: tuple[ImportFile, ...]
+    beside: tuple[Candidate, ...] = ()
+    clusters: tuple[Cluster, ...] = ()
+    """The clusters of the new files, and of the newest file that is there already."""
+
+    def count(self, fate: Fate) -> int:
+        """How many files have this fate."""
+        return sum(file.fate is fate for file in self.files)
+
+
+@dataclass(frozen=True, slots=True)
+class ImportOptions:
+    """The options of an import. `zone` is for names without a time zone, `order` for dates such as 03-04-2024."""
+
+    cluster: str
+    sources: tuple[Path | BucketFolder, ...]
+    zone: tzinfo = UTC
+    order: DateOrder | None = None
+
+
+def make_plan(repository: Repository, options: ImportOptions, *, unpacking: Unpacking, now: datetime) -> ImportReport:
+    """Plan an import. Raises `SOURCE_NOT_FOUND`, an error for a damaged catalogue, and the store's own errors."""
+    planned = _planned(read_catalogue(repository).require_sound(), options, now)
+    return _verified(planned, unpacking, lambda file, _store, _inspection: file)
+
+
+def _verified(
+    planned: ImportReport, unpacking: Unpacking, use: Callable[[ImportFile, OpenedStore, Inspection], ImportFile]
+) -> ImportReport:
+    """Verify each new file, and pass the good ones to `use`. A dry run differs from an import only in `use`."""
+    present = [file for file in planned.files if file.fate is Fate.PRESENT] if planned.count(Fate.NEW) else []
+    sorter = ClusterSorter()
+    for file in present[-1:]:  # shows whether the new files are of the same cluster as the imported ones
+        with contextlib.suppress(*_BAD_FILE), _opened(file, unpacking) as (store, _):
+            sorter.add(file.path, store)
+    files = []
+    for file in planned.files:
+        if file.fate is not Fate.NEW:
+            files.append(file)
+            continue
+        try:
+            with _opened(file, unpacking) as (store, inspection):
+                sorter.add(file.path, store, inspection.classification.index if inspection.classification else None)
+                files.append(use(file, store, inspection))
+        except errors.SourceChanged:
+            raise  # the file is not bad, and a second run will take it
+        except _BAD_FILE as problem:
+            files.append(replace(file, fate=Fate.REFUSED, why=str(problem), reason=problem.why or problem.what))
+    return ImportReport(tuple(files), planned.beside, sorter.clusters())
+
+
+def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> ImportReport:
+    there = {manifest.time: _MARKED for manifest in catalogue.expired if manifest.cluster == options.cluster}
+    there |= {point.time: "" for point in catalogue.points if point.cluster == options.cluster}
+    found = find_candidates(options.sources)
+    looked_at = (
+        _looked_at(candidate, options.zone, options.order, now)
+        for candidate in found
+        if candidate.kind not in _LEFT_ALONE
+    )
+    files: list[ImportFile] = []
+    taken: set[datetime] = set()
+    for file in sorted(looked_at, key=lambda import_file: (import_file.time, import_file.path)):
+        if file.fate is not Fate.NEW:
+            files.append(file)
+            continue
+        time = file.time
+        while time in taken:  # two files have the same time
+            time += timedelta(seconds=1)
+        taken.add(time)
+        fate = Fate.PRESENT if time in there else Fate.NEW
+        files.append(replace(file, time=time, fate=fate, why=there.get(time, "")))
+    return ImportReport(tuple(files), tuple(candidate for candidate in found if candidate.kind in _LEFT_ALONE))
+
+
+def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now: datetime) -> ImportFile:
+    changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
+    fate = Fate.NEW if candidate.kind is FileRole.BACKUP else Fate.REFUSED
+    file = ImportFile(
+        candidate.path,
+        candidate.size,
+        changed,
+        TimeSource.FILE,
+        candidate.packed,
+        fate,
+        candidate.why,
+        remote=candidate.remote,
+    )
+    try:
+        time, how = dated_path(candidate.path.absolute(), changed, zone, order=order)
+    except UnclearDate as problem:
+        if file.fate is not Fate.NEW:
+            return file
+        return replace(file, fate=Fate.REFUSED, why=f"{problem}: specify --date-order")
+    if time > now + _FUTURE and file.fate is Fate.NEW:
+        return replace(file, time=time, time_source=how, fate=Fate.REFUSED, why="its time is in the future")
+    return replace(file, time=time, time_source=how)
+
+
+def run(
+    repository: Repository,
+    options: ImportOptions,
+    key: SigningKey,
+    *,
+    unpacking: Unpacking,
+    clock: Clock,
+    entropy: Entropy,
+    progress: Progress,
+) -> ImportReport:
+    """Import the files.
+
+    Bad files are in the report. Raises the errors of `make_plan` and of committing, `SIGNING_KEY_INVALID`, and `IMPORT_OVERTAKEN`
+    if another import makes the same points at the same time.
+    """
+    now = clock.now()
+    writer = repository.trust.writer(key.public)
+    if writer is None or writer.revoked is not None:
+        raise errors.SIGNING_KEY_INVALID.error(
+            "the repository does not trust the signing key of this host",
+            where=repository.store.location,
+            why=f"the key {key.public} is not among the valid keys of the repository",
+        )
+    others = OtherImports(repository, options.cluster)
+    catalogue = read_catalogue(repository).require_sound()
+    planned = _planned(catalogue, options, now)
+    epoch = new_epoch(now, entropy) if repository.is_sealed and planned.count(Fate.NEW) else None
+    memory: WriterMemory | None = None
+
+    def store_file(file: ImportFile, store: OpenedStore, inspection: Inspection) -> ImportFile:
+        nonlocal memory
+        lineage = "" if memory is not None else _lineage(repository, catalogue, options.cluster, file.time)
+        destination = ImportDestination(options.cluster, lineage, others)
+        own = Writer(key, epoch, file.time, entropy, unpacking.directory, progress)
+        committed = _import(repository, file, store, inspection, destination, memory, own)
+        memory = committed.memory
+        return replace(
+            file,
+            fate=Fate.IMPORTED,
+            point=committed.manifest,
+            revision=committed.facts.revision,
+            new_bytes=committed.new_bytes,
+            base_reason=committed.base_reason,
+        )
+
+    return _verified(planned, replace(unpacking, progress=progress), store_file)
+
+
+@dataclass(frozen=True, slots=True)
+class ImportDestination:
+    """The cluster and the first lineage of the new points. `others` detects other imports."""
+
+    cluster: str
+    lineage: str
+    others: OtherImports
+
+
+@contextlib.contextmanager
+def _opened(file: ImportFile, unpacking: Unpacking) -> Iterator[tuple[OpenedStore, Inspection]]:
+    """`file`, opened and verified. Files of a bucket are downloaded one at a time. Raises one of `_BAD_FILE`."""
+    progress = unpacking.progress
+    with contextlib.ExitStack() as stack:
+        try:
+            path = (
+                stack.enter_context(file.remote.downloaded(unpacking.directory, progress)) if file.remote else file.path
+            )
+        except UNAVAILABLE as problem:
+            raise errors.SOURCE_UNREADABLE.error("cannot download the file", why=str(problem)) from problem
+        stack.enter_context(known(file=str(path)))
+        store = stack.enter_context(open_store(path, unpacking=unpacking))
+        inspection, _ = examine(store, progress, classifies=True)
+        if inspection.hash_kv is None:
+            raise errors.SOURCE_UNSOUND.error(
+                "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so the file was not "
+                "imported",
+                where=shown(path),
+                next_step=advice("run `backstay snapshot verify FILE` to see the damage, and import another snapshot"),
+            )
+        yield store, inspection
+
+
+def _import(
+    repository: Repository,
+    file: ImportFile,
+    store: OpenedStore,
+    inspection: Inspection,
+    destination: ImportDestination,
+    memory: WriterMemory | None,
+    writer: Writer,
+) -> CommittedPoint:
+    proven = inspection.hash_kv
+    assert proven is not None
+    writer.progress.begin("computing the file", None)
+    classification, built = compute(store, inspection.classification)
+    draft = BackupDraft(
+        destination.cluster,
+        FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
+        HashFacts(proven.hash, proven.revision, proven.compact_revision),
+        {"kind": "import", "name": file.path.name, "time": file.time_source.value},
+        lineage=destination.lineage,
+        confirm=partial(destination.others.refuse, writer.now),
+    )
+    return back_up(repository, store, classification, draft, memory, writer)
+
+
+def _lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:
+    """The newest lineage of the cluster that ends before `time`; a new one if there is none."""
+    ends = [
+        lineage.head
+        for lineage in catalogue.lineages
+        if lineage.head is not None and lineage.head.cluster == cluster and lineage.head.time < time
+    ]
+    return max(ends, key=lambda head: head.time).lineage if ends else new_lineage(repository, catalogue, cluster, time)
+
+
+# --- concurrent imports ---
+#
+# Detects another import that stores the same backups at the same time.
+#
+# Both imports may have found that the backups are missing. So each import checks again right before it commits, and once more if
+# another writer was faster. If both begin a new lineage, both choose the same id, so only one of them can create the first
+# manifest.
+
+
+_LINEAGE_DIGITS = 16
+
+
+class OtherImports:
+    """Watches for manifests that appear from now on. Create it before the catalogue is read."""
+
+    def __init__(self, repository: Repository, cluster: str) -> None:
+        self._repository, self._cluster = repository, cluster
+        self._known = self._listed()
+        self._times: set[datetime] = set()
+
+    def refuse(self, time: datetime) -> None:
+        """Raise `IMPORT_OVERTAKEN` if somebody has stored a backup of the cluster with this time."""
+        appeared = self._listed() - self._known
+        self._known |= appeared
+        for lineage, sequence in appeared:
+            with contextlib.suppress(errors.BackstayError):  # an unreadable manifest is not a backup
+                manifest = read_manifest(self._repository, lineage, sequence, None)
+                if manifest.kind == BACKUP and manifest.cluster == self._cluster:
+                    self._times |= {manifest.time} if is_authorized(self._repository, manifest) else set()
+        if time in self._times:
+            raise errors.IMPORT_OVERTAKEN.error(
+                f"another import, which runs at the same time, has already stored the backup of {time:%Y-%m-%d %H:%M:%S}",
+                where=self._repository.store.location,
+            )
+
+    def _listed(self) -> set[tuple[str, int]]:
+        positions = (
+            object_names.parse_manifest_name(manifest.name)
+            for manifest in self._repository.store.list(object_names.MANIFESTS)
+        )
+        return {position for position in positions if position is not None}
+
+
+def new_lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:
+    """The id of a new lineage. Imports that read the same catalogue and begin with the same time get the same id."""
+    taken = {lineage.id for lineage in catalogue.lineages}
+    text = f"{repository.id} {cluster} {time.isoformat()}"
+    while (found := hashlib.sha256(text.encode()).hexdigest()[:_LINEAGE_DIGITS]) in taken:
+        text = found
+    return found

@@ -1,0 +1,66 @@
+"""Connects the backups of a cluster that has got a new name in backstay.toml with those under its former name.
+
+Each name has its own lineages and its own promise. Without this step, the former name would be late for ever, and a loss of data
+at the time of the renaming would go unnoticed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection
+
+from backstay import errors
+from backstay.backups.create.host_state import WriterState
+from backstay.history.breaks import find_break
+from backstay.history.retained import uncompared_points
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.notes.releases import Release, put_release
+from backstay.repository.record.entries import RETIRED, Kind, retirement
+from backstay.repository.record.events import record
+from backstay.repository.record.segments import read_record
+from backstay.repository.repository import Entropy, Repository
+from backstay.repository.retention.break_holds import open_breaks, put_break_hold
+
+
+def retire_former_names(
+    repository: Repository,
+    state: WriterState,
+    cluster: str,
+    configured: Collection[str],
+    *,
+    max_key_loss: float,
+    entropy: Entropy,
+) -> None:
+    """Compare the new backup of `cluster` with the last one under each former name, and end the promise to that name.
+
+    After an error, the next backup tries again.
+    """
+    for last in state.last_backups(cluster).under_former_names(configured):
+        with contextlib.suppress(errors.BackstayError):
+            catalogue, key = read_catalogue(repository), state.signing_key()
+            point = next((point for point in catalogue.points if point.id == last.id), None)
+            if any(last.id in hold.points for hold in open_breaks(repository, last.cluster)):
+                continue
+            is_alias = _has_come_back(repository, cluster, last.cluster) or _has_come_back(
+                repository, last.cluster, cluster
+            )
+            if point is not None and last.id in uncompared_points(repository, catalogue):
+                new = state.last_backups(cluster).read()[-1]
+                if not is_alias and not record(repository, last.cluster, [retirement(new.time, cluster)], key):
+                    continue
+                if broken := find_break(new.fingerprint(), last.fingerprint(), last.id, max_key_loss):
+                    put_break_hold(repository, [point], broken.kind, key, now=new.time, entropy=entropy)
+                    continue
+                put_release(repository, Release(new.time, (last.id,), compared_with=new.id), key, entropy)
+            if not is_alias and not open_breaks(repository, last.cluster):
+                state.last_backups(last.cluster).clear()
+
+
+def _has_come_back(repository: Repository, cluster: str, new_name: str) -> bool:
+    """Whether `cluster` has got a backup after it was taken for the former name of `new_name`.
+
+    Then two configuration files may save one etcd under both names, and neither name must end the other.
+    """
+    entries = read_record(repository, cluster).entries
+    ends = [entry.time for entry in entries if (entry.result, entry.subject) == (RETIRED, new_name)]
+    return bool(ends) and any(entry.kind is Kind.BACKUP and entry.time > ends[0] for entry in entries)

@@ -1,0 +1,96 @@
+"""The options with which the units of a cluster were installed, so that deploying again drops none of them silently.
+
+They are read from the units themselves, which any release may have written.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+from pathlib import Path, PurePosixPath
+from typing import NamedTuple, Protocol
+
+from backstay.backups.deploy.deployment import deployment_name
+from backstay.errors.suggest import Command, fragment
+from backstay.host.discovery import systemd_syntax
+from backstay.telemetry import Reporter
+
+_USUAL_STATE = Path("/var/lib/backstay")
+
+
+class UnitOptions(NamedTuple):
+    """The values of the options of `deploy systemd`; empty for those that are not given. `metrics_dir` is None then, and empty to
+    end the metrics.
+    """
+
+    program: tuple[str, ...] = ()
+    config: str = ""
+    state_dir: str = ""
+    metrics_dir: str | None = None
+    identity: str = ""
+
+
+class HostSettings(Protocol):
+    """The settings of backstay.toml that an option can replace."""
+
+    @property
+    def state_dir(self) -> Path | None: ...
+
+    @property
+    def metrics_dir(self) -> Path | None: ...
+
+
+def installed_options(cluster: str, directory: Path) -> UnitOptions:
+    """The options of the units of `cluster` in `directory`."""
+    name = deployment_name(cluster)
+    agent = _command(directory / f"{name}.service")
+    metrics_file = _value(agent, "--metrics-file")
+    return UnitOptions(
+        program=tuple(itertools.takewhile(lambda word: word != "run", agent)),
+        config=_value(agent, "--config"),
+        state_dir=_value(agent, "--state-dir"),
+        metrics_dir=str(PurePosixPath(metrics_file).parent) if metrics_file else None,
+        identity=_value(_command(directory / f"{name}-maintain.service"), "--identity"),
+    )
+
+
+def with_installed(
+    wanted: UnitOptions, installed: UnitOptions, configured: HostSettings, reporter: Reporter
+) -> UnitOptions:
+    """`wanted`, completed by those `installed` options that backstay.toml does not set. Tells what is kept, and what changes."""
+
+    def chosen(option: str, given: str | None, setting: Path | None, old: str | None) -> str | None:
+        if given is not None or not old or old == str(setting):
+            return given
+        if setting is not None:
+            reporter.note(
+                f"backstay.toml replaces `{fragment('{} {}', Command(option), old)}` of the installed units by {setting}"
+            )
+            return None
+        if old != str(_USUAL_STATE):
+            reporter.note(f"the units keep `{fragment('{} {}', Command(option), old)}` from the last time")
+        return old
+
+    for what, old, new in (
+        ("start", installed.program, wanted.program),
+        ("read", (installed.config,), (wanted.config,)),
+    ):
+        if any(old) and old != new:
+            reporter.note(f"the units now {what} {' '.join(new)} instead of {' '.join(old)}")
+    return wanted._replace(
+        state_dir=chosen("--state-dir", wanted.state_dir or None, configured.state_dir, installed.state_dir) or "",
+        metrics_dir=chosen("--metrics-dir", wanted.metrics_dir, configured.metrics_dir, installed.metrics_dir),
+        identity=chosen("--identity", wanted.identity or None, None, installed.identity) or "",
+    )
+
+
+def _command(unit: Path) -> list[str]:
+    with contextlib.suppress(OSError, ValueError):
+        for setting in systemd_syntax.settings(unit.read_bytes()):
+            if setting.name == "ExecStart":
+                return [word.replace("%%", "%").replace("$$", "$") for word in systemd_syntax.words(setting.value)]
+    return []
+
+
+def _value(words: list[str], option: str) -> str:
+    return next((value for word, value in itertools.pairwise(words) if word == option), "")

@@ -1,0 +1,276 @@
+"""Creates the systemd units of the agent, and those of maintenance if there is an identity (a key that decrypts backups).
+
+    NAME.service            one run: back up if a backup is due
+    NAME.timer              how often to check
+    NAME-failed.service     sends an alert if a run could not start, or was killed
+    NAME-archive.service    only for an archive: stores every change, and never ends
+    NAME-maintain.*         deeper verification, merging and sweeping, once an hour, on the host that has the identity
+
+The agent and the maintainer may run on one host. If `backstay admit --maintainer` created a key, the maintainer signs with it. The
+agent can read neither this key nor the identity.
+
+systemd reports a run as failed if its status is not 0. This includes status 3: some places got no backup. Only status 75 is not a
+failure: another run of the same cluster is active.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from datetime import timedelta
+from pathlib import PurePosixPath
+
+from backstay.backups.deploy.deployment import LONGEST_MAINTENANCE, Deployment, above_shares, calendar_text, outermost
+
+UNIT_ENDINGS = (
+    ".timer",
+    ".service",
+    "-failed.service",
+    "-archive.service",
+    "-maintain.timer",
+    "-maintain.service",
+    "-maintain-failed.service",
+)
+"""What can follow NAME."""
+
+_HOUR_MINUTES = 60
+_ROOT = PurePosixPath("/")
+_STATE_ROOT = PurePosixPath("/var/lib")
+"""systemd creates the `StateDirectory=` of a service below this directory."""
+
+_TEMPORARY = {"/tmp", "/var/tmp"}
+"""With `PrivateTmp=true`, a service cannot read the files of others in these directories."""
+
+_SERVICE = """\
+# Written by `backstay deploy systemd`. Save it below /etc/systemd/system, then
+#   systemctl daemon-reload && systemctl enable --now {started}
+# `backstay run --help-all` describes it.
+[Unit]
+Description=backstay: {what} of {cluster}
+After=network-online.target
+Wants=network-online.target
+{on_failure}{requires}{advice}
+[Service]
+{kind}
+{before}ExecStart={command}
+# Keys of object stores and BACKSTAY_PASSWORD, one VARIABLE=value a line, readable by root alone.
+{variables}# Status 75: another run of this cluster is active.
+SuccessExitStatus=75
+{limit}
+UMask=0077
+Nice=10
+IOSchedulingPriority=7
+NoNewPrivileges=true
+# etcd's keys, and the directories of copies and metrics, may belong to another user.
+CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_DAC_READ_SEARCH
+PrivateTmp={has_own_tmp}
+PrivateDevices=true
+ProtectSystem={protection}
+ProtectHome=read-only
+ProtectKernelTunables=true
+ProtectKernelModules=true
+ProtectKernelLogs=true
+ProtectControlGroups=true
+ProtectClock=true
+ProtectHostname=true
+RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX
+RestrictNamespaces=true
+RestrictSUIDSGID=true
+RestrictRealtime=true
+LockPersonality=true
+SystemCallArchitectures=native
+{writable}"""
+
+_ALERT_SERVICE = """\
+# Written by `backstay deploy systemd`.
+# Sends an alert if a run could not start, or was killed. It has no sandbox, because the sandbox may be what has failed.
+[Unit]
+Description=backstay: reports that {what} of {cluster} has failed
+
+[Service]
+Type=oneshot
+ExecStart=/bin/sh -c '\\
+    SERVICE_RESULT=$$(systemctl show --value -p Result "$$0") \\
+    EXIT_STATUS=$$(systemctl show --value -p ExecMainStatus "$$0") \\
+    "$$@" --unit-failed' {unit} \\
+    {command}
+{variables}SuccessExitStatus=3 75
+TimeoutStartSec=300
+UMask=0077
+"""
+
+_INSTALL = """
+[Install]
+WantedBy=multi-user.target
+"""
+
+_ADVICE = """\
+# Maintenance signs with its own key if each repository trusts one. You create it with the root key from the safe:
+#   backstay admit REPO --maintainer --root-key KIT --state-dir {state}
+#   backstay maintainers REPO HOST-maintainer --root-key KIT       then the agents only back up
+"""
+
+_TIMER = """\
+# Written by `backstay deploy systemd`.
+[Unit]
+Description=backstay: checks whether {what} of {cluster} is due
+
+[Timer]
+OnCalendar={calendar}
+AccuracySec=1s
+# After the machine was off, a missed run starts at once.
+Persistent=true
+
+[Install]
+WantedBy=timers.target
+"""
+
+
+def systemd_units(
+    deployment: Deployment,
+    program: Sequence[str],
+    *,
+    configuration: PurePosixPath,
+    identity: PurePosixPath | None = None,
+) -> dict[str, str]:
+    """The units by file name. `program` begins with an absolute path.
+
+    `configuration` is the path of backstay.toml on the host that runs the units.
+    """
+    name = deployment.name
+    apart = [] if identity is None else [identity, deployment.state / "maintainer"]
+    words = _words(deployment, program, configuration, None)
+    units = {
+        f"{name}.service": _service(deployment, name, "a backup", words, hidden=apart),
+        f"{name}-failed.service": _alert_service(deployment, name, "a backup", words),
+        f"{name}.timer": _timer(deployment, "a backup", deployment.minutes),
+    }
+    if deployment.has_archive:
+        own = f"{name}-archive"
+        words = _words(deployment, program, configuration, None, command=("archive",))
+        units[f"{own}.service"] = _service(deployment, own, "the archive", words, hidden=apart, never_ends=True)
+    if identity is not None:
+        own, what = f"{name}-maintain", "maintenance"
+        words = _words(deployment, program, configuration, identity)
+        units[f"{own}.service"] = _service(
+            deployment, own, what, words, advice=_ADVICE.format(state=deployment.state), longest=LONGEST_MAINTENANCE
+        )
+        units[f"{own}-failed.service"] = _alert_service(deployment, own, what, words)
+        units[f"{own}.timer"] = _timer(deployment, what, _HOUR_MINUTES)
+    return units
+
+
+def _words(
+    deployment: Deployment,
+    program: Sequence[str],
+    configuration: PurePosixPath,
+    identity: PurePosixPath | None,
+    *,
+    command: Sequence[str] = ("run", "--once"),
+) -> list[str]:
+    words = [*program, *command, "--cluster", deployment.cluster, "--config", str(configuration)]
+    words += ["--state-dir", str(deployment.state)]
+    if identity is not None:
+        words += ["--identity", str(identity)]
+    if (file := deployment.metrics_file(is_maintainer=identity is not None)) is not None and command[0] == "run":
+        words += ["--metrics-file", str(file)]
+    return words
+
+
+def _service(
+    deployment: Deployment,
+    name: str,
+    what: str,
+    words: list[str],
+    *,
+    hidden: Sequence[PurePosixPath] = (),
+    advice: str = "",
+    longest: timedelta | None = None,
+    never_ends: bool = False,
+) -> str:
+    """A unit that cannot read the files in `hidden`."""
+    places = [above_shares(place, deployment.shares) for place in deployment.places]
+    others = [*(place for place in places if place != _ROOT), *([deployment.metrics] if deployment.metrics else [])]
+    own = before = ""
+    if deployment.state.parts[:3] == _STATE_ROOT.parts and len(deployment.state.parts) > len(_STATE_ROOT.parts):
+        own = f"StateDirectory={_path(deployment.state.relative_to(_STATE_ROOT))}\nStateDirectoryMode=0700\n"
+    else:
+        others.append(deployment.state)
+        # `+` runs mkdir outside of the unit's sandbox, because the sandbox can only mount a directory that exists.
+        before = f"ExecStartPre=+/bin/mkdir -p -m 0700 {quoted(str(deployment.state))}\n"
+    read = [PurePosixPath(word) for word in words if word.startswith("/")]
+    uses_tmp = any(_TEMPORARY & set(map(str, path.parents)) for path in (*read, *deployment.places))
+    if uses_tmp:  # without its own ones, the service could not write to these directories, and it needs temporary files
+        others += map(PurePosixPath, sorted(_TEMPORARY))
+    # systemd tries to mount the disks of the places first. If that fails, the other places still get their backups.
+    mounts = " ".join(dict.fromkeys(unit for place in deployment.places for unit in _mount_units(place)))
+    requires = f"Wants={mounts}\nAfter={mounts}\n" if mounts else ""
+    return _SERVICE.format(
+        variables=_variables(deployment, name),
+        what=what,
+        cluster=deployment.cluster.replace("%", "%%"),
+        command=" \\\n    ".join(map(quoted, words)),
+        started=f"{name}.service" if never_ends else f"{name}.timer",
+        kind="Type=simple\nRestart=always\nRestartSec=1" if never_ends else "Type=oneshot",
+        limit="TimeoutStopSec=60"
+        if never_ends
+        else f"TimeoutStartSec={(longest or deployment.longest) // timedelta(seconds=1)}",
+        requires=requires,
+        has_own_tmp="false" if uses_tmp else "true",
+        before=before,
+        on_failure="" if never_ends else f"OnFailure={name}-failed.service\n",
+        protection="full" if _ROOT in places else "strict",
+        advice=advice,
+        writable=own
+        + "".join(f"ReadWritePaths={_path(f'-{path}')}\n" for path in outermost(others))
+        + "".join(f"InaccessiblePaths={_path(f'-{path}')}\n" for path in hidden)
+        + (_INSTALL if never_ends else ""),
+    )
+
+
+def _alert_service(deployment: Deployment, name: str, what: str, words: Sequence[str]) -> str:
+    """The unit that systemd starts when the service `name` has failed."""
+    return _ALERT_SERVICE.format(
+        what=what,
+        cluster=deployment.cluster.replace("%", "%%"),
+        unit=f"{name}.service",
+        command=" \\\n    ".join(map(quoted, words)),
+        variables=_variables(deployment, name),
+    )
+
+
+def _variables(deployment: Deployment, name: str) -> str:
+    """The variables of a later file replace those of an earlier one: maintenance may have keys that can delete."""
+    return "".join(f"EnvironmentFile=-/etc/backstay/{file}.env\n" for file in dict.fromkeys((deployment.name, name)))
+
+
+def _mount_units(path: PurePosixPath) -> list[str]:
+    """The names that mounts at or above `path` would have, as `systemd-escape` writes them. Missing units do no harm."""
+    names = []
+    for point in (*reversed(path.parents), path)[1:]:
+        escaped = re.sub(rb"^\.|[^\w:./]", lambda found: b"\\x%02x" % found[0][0], bytes(point.relative_to(_ROOT)))
+        names.append(f"{escaped.decode().replace('/', '-')}.mount")
+    return names
+
+
+def _timer(deployment: Deployment, what: str, minutes: int) -> str:
+    calendar = "hourly" if minutes == _HOUR_MINUTES else calendar_text(minutes)
+    return _TIMER.format(what=what, cluster=deployment.cluster.replace("%", "%%"), calendar=calendar)
+
+
+def quoted(word: str) -> str:
+    """Quote `word` for a command line in a unit."""
+    return _in_quotes(word.replace("%", "%%").replace("$", "$$"))
+
+
+def _path(path: PurePosixPath | str) -> str:
+    """Quote a path for a setting that is not a command line. In such a setting, `$` has no special meaning."""
+    return _in_quotes(str(path).replace("%", "%%"))
+
+
+def _in_quotes(escaped: str) -> str:
+    if escaped and not any(char in escaped for char in " \t\n\"'\\;"):
+        return escaped
+    for mark, written in (("\\", "\\\\"), ('"', '\\"'), ("\n", "\\n"), ("\t", "\\t")):
+        escaped = escaped.replace(mark, written)
+    return f'"{escaped}"'

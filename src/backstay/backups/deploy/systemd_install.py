@@ -1,0 +1,151 @@
+"""Installs the units of `systemd_units` on this host, makes the first backup with them, and starts their timers; or removes them.
+
+The first backup runs in the unit and not in the shell of the user. So it also proves what only the later backups need: the
+variables for the storages, the paths that the unit may write to, and the key that signs backups.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.deploy.deployment import deployment_name
+from backstay.backups.deploy.systemd import UNIT_ENDINGS
+from backstay.durable import Disk, rewrite
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import fragment
+from backstay.host.systemd import Systemd
+from backstay.telemetry import Reporter
+
+UNITS = "etc/systemd/system"
+"""The directory for the units of an administrator, below the root of the host."""
+_COPIES = "units"
+"""This directory below the state directory has the units as they were installed, to tell whether somebody has edited them."""
+REMOVED = "removed-units"
+"""This directory below the state directory gets the removed units, because somebody may have edited them."""
+_MODE = 0o644
+_SHOWN = 12
+"""The error shows so many lines of the failed backup."""
+
+
+class FirstRun(NamedTuple):
+    """What the first run printed. With `has_warnings`, it made a backup, but perhaps not in every repository."""
+
+    printed: tuple[str, ...]
+    has_warnings: bool
+
+
+def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> list[str]:
+    """The units that are missing or outdated. Raises `TARGET_EXISTS` if one of them is not as `install` has left it."""
+    changed = [name for name, text in units.items() if _read(directory / name) != text]
+    others = [
+        directory / name for name in changed if _read(directory / name) not in (None, _read(state / _COPIES / name))
+    ]
+    if others:
+        raise errors.TARGET_EXISTS.error(
+            f"the directory already contains systemd units, and {len(others)} of them would have to change",
+            where=", ".join(map(str, others)),
+            next_step="move these units to another directory, and run this command again; if somebody has "
+            "edited the old units, repeat those edits in the new ones",
+        )
+    return changed
+
+
+def install(units: Mapping[str, str], directory: Path, state: Path, disk: Disk) -> list[str]:
+    """Write the `changed_units`. Returns those that have replaced an older version."""
+    changed = changed_units(units, directory, state)
+    replaced = [name for name in changed if (directory / name).exists()]
+    directory.mkdir(parents=True, exist_ok=True)
+    state.mkdir(mode=0o700, parents=True, exist_ok=True)
+    for name, text in units.items():
+        if name in changed:
+            rewrite(disk, directory / name, text.encode(), mode=_MODE)
+        rewrite(disk, state / _COPIES / name, text.encode(), mode=_MODE)
+    return replaced
+
+
+def _read(path: Path) -> str | None:
+    return path.read_text(encoding="utf-8", errors="replace") if path.exists() else None
+
+
+def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
+    """Link the host's usual configuration to `file`, so that `doctor` and `recover` find the backups from any directory.
+
+    An existing file or link stays. Every path in a configuration is absolute, so it means the same through the link.
+    """
+    if os.path.realpath(link) == os.path.realpath(file):
+        return
+    try:
+        link.parent.mkdir(parents=True, exist_ok=True)
+        link.symlink_to(file)
+    except OSError as problem:
+        reporter.note(
+            f"cannot create the link from {link} to {file} ({problem.strerror}). If you run `status`, `doctor` or `recover` in "
+            f"another directory, add `{fragment('--config {}', file)}`"
+        )
+    else:
+        reporter.note(f"{link} is now a link to {file}, so backstay finds this configuration from any directory")
+
+
+def enabled_units(units: Mapping[str, str]) -> list[str]:
+    """The units that start with the host."""
+    return [name for name, text in units.items() if "[Install]" in text]
+
+
+def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequence[str] = ()) -> FirstRun:
+    """Run `service` once, enable the units in `enabled`, and restart those of them that were `replaced`.
+
+    Raises `HOST_REFUSED`, and `FIRST_BACKUP_FAILED` after the units were enabled: their timer tries again.
+    """
+    systemd.reload()
+    failure = None
+    try:
+        systemd.start(service)
+    except errors.BackstayError as problem:
+        failure = problem
+    printed = systemd.output(service)
+    has_warnings = failure is not None and systemd.exit_status(service) == ExitStatus.WARNINGS
+    systemd.enable(enabled)
+    for unit in enabled:
+        if unit in replaced:
+            systemd.restart(unit)
+    if failure is not None and not has_warnings:
+        raise errors.FIRST_BACKUP_FAILED.error(
+            "the units are installed, but the first backup failed",
+            where=service,
+            why="\n".join(printed[-_SHOWN:]) or failure.why,
+        ) from failure
+    return FirstRun(printed, has_warnings)
+
+
+class Removal(NamedTuple):
+    """The units to disable, and the files to move aside."""
+
+    disabled: tuple[str, ...]
+    files: tuple[Path, ...]
+
+
+def plan_removal(cluster: str, all_clusters: Iterable[str], directory: Path) -> Removal:
+    """Find the units of `cluster`, whatever options they were installed with, and the timer of the package."""
+    # The units of a cluster `shop-archive` are not the archive of `shop`.
+    foreign = {deployment_name(other) for other in all_clusters if other != cluster}
+    candidates = (directory / f"{deployment_name(cluster)}{ending}" for ending in UNIT_ENDINGS)
+    files = tuple(file for file in candidates if file.exists() and file.stem not in foreign)
+    disabled = [file.name for file in files if file.name.endswith((".timer", "-archive.service"))]
+    packaged = f"backstay@{cluster}.timer"
+    if os.path.lexists(directory / "timers.target.wants" / packaged):
+        disabled.append(packaged)
+    return Removal(disabled=tuple(disabled), files=files)
+
+
+def remove(removal: Removal, state: Path, systemd: Systemd, disk: Disk) -> None:
+    """Carry out `removal`. A backup that is being made finishes. Raises `HOST_REFUSED`."""
+    if removal.disabled:
+        systemd.disable(removal.disabled)
+    for file in removal.files:
+        rewrite(disk, state / REMOVED / file.name, file.read_bytes(), mode=_MODE)
+        file.unlink()
+    systemd.reload()

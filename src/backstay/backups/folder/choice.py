@@ -1,0 +1,203 @@
+"""Chooses the file of a folder that a command reads. Pure functions of a `Survey`.
+
+Dates in names say which file is the newest. Without them the data decides, because `cp` resets modification times. The choice is
+refused where it would be a guess:
+
+* the folder has several clusters, unless the others are strays: older than the two newest files of the cluster with the most files;
+* a file without a date does not continue the others, as after a restore, so that revisions say nothing about the order;
+* a newer file cannot be read, and may be good.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.folder.clusters import Cluster
+from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey
+from backstay.errors.suggest import OWN, fragment, suggest
+from backstay.formats.times import Span, read_relative, read_time
+from backstay.text.plural import counted
+
+_LATEST = re.compile(r"(?:latest(?:~([0-9]{1,5}))?)?", re.IGNORECASE)
+_REVISION = re.compile(r"[0-9]{1,19}")
+_MOST_NAMED = 5
+
+
+class Wanted(NamedTuple):
+    """The value of --at, as `text` and in its parts. `back` is the N of `latest~N`."""
+
+    text: str = ""
+    span: Span | None = None
+    back: int = 0
+    revision: int | None = None
+
+    @property
+    def end(self) -> datetime | None:
+        """The first time that is too late; None if no time was named."""
+        return None if self.span is None else self.span.begin + (self.span.length or timedelta(microseconds=1))
+
+    def fits(self, file: SnapshotFile) -> bool:
+        """Whether `file` is within the period, or not after the moment, that was named."""
+        if self.span is None or self.end is None:
+            return self.revision is None or file.revision == self.revision
+        return file.time < self.end and (not self.span.length or file.time >= self.span.begin)
+
+
+NEWEST = Wanted()
+
+
+class Choice(NamedTuple):
+    """The file to read, and the newer files that are bad, the newest first."""
+
+    file: SnapshotFile
+    cluster: Cluster
+    passed_over: tuple[SnapshotFile, ...]
+
+
+def read_wanted(text: str, now: datetime) -> Wanted:
+    """The meaning of --at for a folder. Raises `USAGE`."""
+    text = text.strip()
+    if found := _LATEST.fullmatch(text):
+        return Wanted(text, back=int(found[1] or 0))
+    if _REVISION.fullmatch(text):
+        return Wanted(text, revision=int(text))
+    try:
+        span = read_time(text) or read_relative(text, now)
+    except ValueError as problem:
+        raise errors.USAGE.error(f"`{text}` is not a valid time", why=str(problem)) from problem
+    if span is None:
+        raise errors.USAGE.error(
+            f"`{text}` does not name a file in a folder of snapshots",
+            where="--at",
+            next_step="write `latest`, `latest~1` for the second newest file, a revision, `yesterday`, or a time such as "
+            "2026-11-25T00:10",
+        )
+    return Wanted(text, span)
+
+
+def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: str = "") -> Choice:
+    """The newest good file of `folder` that fits `wanted`.
+
+    Raises `POINT_NOT_FOUND`, `USAGE` if a person must choose, and the error of an unreadable file that may be the answer.
+    """
+    if not found.clusters:
+        _refuse_unreadable(found.files, None)
+        raise errors.POINT_NOT_FOUND.error(
+            f"`{folder}` has no good snapshot",
+            where=folder,
+            next_step=f"`{suggest(OWN, 'backstay verify {}', folder)}` says what is wrong with each file",
+        )
+    cluster = _chosen_cluster(found, folder, cluster_name)
+    fitting = _oldest_first([file for file in found.files_of(cluster) if wanted.fits(file)], cluster, folder)
+    if len(fitting) <= wanted.back:
+        _refuse_unreadable([file for file in found.files if wanted.fits(file)], None)
+        raise _not_found(found, cluster, folder, wanted)
+    file = fitting[-1 - wanted.back]
+    # Modification times do not show that a file is older.
+    may_be_newer = [other for other in found.files if other.time > file.time or not (other.is_dated and file.is_dated)]
+    bad = [other for other in may_be_newer if wanted.fits(other) and not other.is_usable]
+    _refuse_unreadable([other for other in bad if other.time > file.time], file)
+    return Choice(file, cluster, tuple(other for other in reversed(bad) if other.outcome is not Outcome.UNREAD))
+
+
+def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
+    """What a person must know about the order of the files of `cluster`, in sentences."""
+    files = {file.path: file for file in found.files_of(cluster)}
+    dated = _dated(list(files.values()))
+    highest = max(reversed(dated), key=_revision, default=None)
+    if highest is not None and _revision(highest) > _revision(dated[-1]):
+        yield (
+            f"{dated[-1].path.name} has revision {dated[-1].revision}, but the older {highest.path.name} has revision "
+            f"{highest.revision}: the cluster was restored or emptied, or a name has the wrong date"
+        )
+    elif cluster.forks:
+        older, newer = sorted((files[path] for path in cluster.forks[0]), key=lambda file: file.time)
+        yield f"{newer.path.name} does not continue {older.path.name}: the cluster was probably restored between them"
+    if cluster.has_unproven_file and len(dated) < len(files):
+        yield "files without a date are ordered by revision, but their data cannot prove that no restore lies between them"
+
+
+def _dated(files: Sequence[SnapshotFile]) -> list[SnapshotFile]:
+    """The dated files, oldest first. Files that have their date from the same folder are ordered by revision."""
+    return sorted((file for file in files if file.is_dated), key=lambda file: (file.time, _revision(file)))
+
+
+def _revision(file: SnapshotFile) -> int:
+    return file.revision or 0
+
+
+def _chosen_cluster(found: Survey, folder: str, name: str) -> Cluster:
+    largest, *others = found.clusters
+    if named := next((cluster for cluster in found.clusters if cluster.name == name), None):
+        return named
+    if not name and (not others or _are_strays(found, largest, others)):
+        return largest
+    described = "\n".join(
+        f"{cluster.name}: {counted(len(cluster.files), 'good file')}, such as {found.files_of(cluster)[-1].path}"
+        for cluster in found.clusters[:_MOST_NAMED]
+    )
+    what = f"has no snapshot of a cluster `{name}`" if name else f"has snapshots of {len(found.clusters)} clusters"
+    raise errors.USAGE.error(
+        f"`{folder}` {what}",
+        why=described,
+        next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows the cluster "
+        "of each file",
+    )
+
+
+def _are_strays(found: Survey, largest: Cluster, others: Sequence[Cluster]) -> bool:
+    own = [file for file in found.files_of(largest) if file.is_dated]
+    foreign = [file for cluster in others for file in found.files_of(cluster)]
+    return len(own) > max(1, len(foreign)) and all(file.is_dated and file.time < own[-2].time for file in foreign)
+
+
+def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) -> list[SnapshotFile]:
+    """`files` are sorted by time. An undated file goes behind the last file that has no higher revision."""
+    ordered = _dated(files)
+    undated = sorted((file for file in files if not file.is_dated), key=_revision)
+    unclear = undated or [file for file in ordered[:-1] if file.time == ordered[-1].time]
+    if unclear and len(files) > 1 and cluster.forks:
+        one, other = cluster.forks[0]
+        raise errors.USAGE.error(
+            f"backstay cannot tell which snapshot in `{folder}` is the newest",
+            why=f"the name {unclear[-1].path.name} has no clear date, and revisions do not show the order: {one.name} and "
+            f"{other.name} have different histories, as after a restore",
+            next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows them",
+        )
+    for file in undated:
+        earlier = [place for place, other in enumerate(ordered, 1) if _revision(other) <= _revision(file)]
+        ordered.insert(max(earlier, default=0), file)
+    return ordered
+
+
+def _refuse_unreadable(files: Sequence[SnapshotFile], instead: SnapshotFile | None) -> None:
+    file = next((file for file in reversed(files) if file.outcome is Outcome.UNREADABLE), None)
+    if file is None:
+        return
+    step = file.error.next_step if file.error is not None else "run the command as a user who may read it, or with sudo"
+    raise (file.error.kind if file.error is not None else errors.SOURCE_UNREADABLE).error(
+        f"`{file.path}` may be the snapshot that you need, but it cannot be read",
+        why=file.why,
+        next_step=step + (f"; or specify the older file `{fragment('{}', instead.path)}`" if instead else ""),
+    )
+
+
+def _not_found(found: Survey, cluster: Cluster, folder: str, wanted: Wanted) -> errors.BackstayError:
+    files = found.files_of(cluster)
+    reasons = [
+        f"{file.path.name} is {file.outcome.value if not file.is_usable else 'of another cluster'}"
+        for file in found.files
+        if wanted.span is not None and wanted.span.length and wanted.fits(file)
+    ][-_MOST_NAMED:]
+    if (end := wanted.end) is not None:
+        near = [*[file for file in files if file.time < end][-1:], *[file for file in files if file.time >= end][:1]]
+        reasons.append(f"nearest: {', '.join(f'{file.path} of {file.time:%Y-%m-%dT%H:%M:%S}Z' for file in near)}")
+    return errors.POINT_NOT_FOUND.error(
+        f"`{folder}` has no good snapshot for `{wanted.text}`",
+        why="; ".join(reasons),
+        next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows them",
+    )

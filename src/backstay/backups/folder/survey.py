@@ -1,0 +1,191 @@
+"""Verifies the snapshot files of a folder, and gives each file one outcome. A file is unread until it has been looked at."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from enum import Enum
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.folder.clusters import Cluster, ClusterSorter
+from backstay.backups.folder.scan import Candidate, FileRole, find_candidates, series_of
+from backstay.backups.folder.timestamps import CLOCK_SKEW, TimeSource, UnclearDate, dated_path
+from backstay.errors.findings import Finding, Severity
+from backstay.snapshot.opened import Unpacking, open_store
+from backstay.snapshot.verify import Level, verify
+from backstay.telemetry import SilentProgress
+from backstay.text.plural import counted
+
+DAMAGE = (errors.BackupUnpackable, errors.SourceUnsound, errors.SourceUnknown, errors.FormatInvalid)
+"""The errors which prove that a file is not a good snapshot."""
+NO_ACCESS = (
+    errors.DecryptionFailed,
+    errors.GpgMissing,
+    errors.SourceUnreadable,
+    errors.SourceNotFound,
+    errors.SourceChanged,
+    errors.DirectoryInUse,
+)
+"""The errors after which a file may still be good."""
+
+_NEWEST_OF_SERIES = 2
+_SMALL_FOLDER_BYTES = 256 << 20
+_LONGEST_SAVE = timedelta(minutes=15)
+
+
+class Outcome(Enum):
+    """What is known about a file."""
+
+    GOOD = "good"
+    USABLE = "usable"
+    """It has no error, but a warning."""
+    DAMAGED = "damaged"
+    UNFINISHED = "unfinished"
+    UNREADABLE = "unreadable"
+    """Permissions or a key are missing."""
+    UNREAD = "not read"
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotFile:
+    """One file, or one copy of a data directory. `why` is the reason for its outcome."""
+
+    path: Path
+    size: int
+    time: datetime
+    time_source: TimeSource
+    changed: datetime
+    outcome: Outcome = Outcome.UNREAD
+    why: str = ""
+    revision: int | None = None
+    keys: int | None = None
+    findings: tuple[Finding, ...] = ()
+    error: errors.BackstayError | None = None
+    """The error that kept an unreadable file from being opened."""
+
+    @property
+    def is_usable(self) -> bool:
+        """Whether the file was verified, and has no error."""
+        return self.outcome in (Outcome.GOOD, Outcome.USABLE)
+
+    @property
+    def is_dated(self) -> bool:
+        """Whether a name says when the file was saved. A modification time proves nothing, because `cp` sets it anew."""
+        return self.time_source is not TimeSource.FILE
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """The `files`, oldest first, and the `clusters` of the usable ones, the cluster with the most files first."""
+
+    files: tuple[SnapshotFile, ...]
+    clusters: tuple[Cluster, ...]
+    beside: tuple[Path, ...] = ()
+    """The files that are not snapshots."""
+
+    def cluster_of(self, file: SnapshotFile) -> Cluster | None:
+        """The cluster of a usable file."""
+        return next((cluster for cluster in self.clusters if file.path in cluster.files), None)
+
+    def files_of(self, cluster: Cluster) -> list[SnapshotFile]:
+        """The files of `cluster`, oldest first."""
+        paths = set(cluster.files)
+        return [file for file in self.files if file.path in paths]
+
+    def is_foreign(self, file: SnapshotFile) -> bool:
+        """Whether `file` is of another cluster than the one with the most files."""
+        return file.is_usable and file.path not in self.clusters[0].files
+
+
+def survey(
+    sources: Sequence[Path],
+    unpacking: Unpacking,
+    now: datetime,
+    *,
+    level: Level = Level.COHERENT,
+    etcd_version: str = "",
+    newest_before: datetime | None = None,
+) -> Survey:
+    """Verify the files in `sources`, which are files and folders. Raises the errors of `find_candidates`.
+
+    A year of snapshots takes too long to read for a command that needs only one. With `newest_before`, a large folder is read only
+    as far as the choice needs: the newest good files of each series of names, those before that time, and all undated files.
+    The 4th, 8th, 16th and so on are read too: the newest files may be of a new cluster. If they are, all files are read.
+    """
+    found = find_candidates(sources)
+    listed = [_listed(candidate, now) for candidate in found if candidate.kind is not FileRole.BESIDE]
+    listed.sort(key=lambda file: (file.time, file.path), reverse=True)
+    total_bytes = sum(file.size for file in listed)
+    reads_all = newest_before is None or total_bytes <= _SMALL_FOLDER_BYTES
+    progress, sorter = unpacking.progress, ClusterSorter()
+    progress.begin(f"verifying {counted(len(listed), 'file')}", total_bytes if reads_all else None)
+    silent = replace(unpacking, progress=SilentProgress())
+    usable: Counter[tuple[str, bool]] = Counter()
+    seen: Counter[tuple[str, bool]] = Counter()
+    files = []
+    for file in listed:
+        series = (series_of(file.path), newest_before is not None and file.time < newest_before)
+        seen[series] += 1
+        is_sample = seen[series].bit_count() == 1
+        is_needed = reads_all or not file.is_dated or usable[series] < _NEWEST_OF_SERIES or is_sample
+        if file.outcome is not Outcome.UNREAD or not is_needed:
+            files.append(file)
+            continue
+        files.append(_verified(file, sorter, silent, level, etcd_version))
+        usable[series] += files[-1].is_usable
+        progress.advance(file.size)
+    progress.finish()
+    if len(sorter.clusters()) > 1 and any(file.outcome is Outcome.UNREAD for file in files):
+        return survey(sources, unpacking, now, level=level, etcd_version=etcd_version)
+    beside = tuple(candidate.path for candidate in found if candidate.kind is FileRole.BESIDE)
+    return Survey(tuple(reversed(files)), sorter.clusters(), beside)
+
+
+_OUTCOME_OF_ROLE = {
+    FileRole.BACKUP: Outcome.UNREAD,
+    FileRole.BAD: Outcome.DAMAGED,
+    FileRole.UNFINISHED: Outcome.UNFINISHED,
+    FileRole.UNREADABLE: Outcome.UNREADABLE,
+}
+
+
+def _listed(candidate: Candidate, now: datetime) -> SnapshotFile:
+    """A name with an unclear date, or with one in the future, does not date its file.
+
+    A time without a zone is UTC, unless the modification time confirms that it is the local time.
+    """
+    changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
+    outcome = _OUTCOME_OF_ROLE[candidate.kind]
+    file = SnapshotFile(candidate.path, candidate.size, changed, TimeSource.FILE, changed, outcome, candidate.why)
+    try:
+        time, source = dated_path(candidate.path.absolute(), changed, changed.astimezone().tzinfo or UTC)
+        if not timedelta(0) <= changed - time <= _LONGEST_SAVE:
+            time, source = dated_path(candidate.path.absolute(), changed)
+    except UnclearDate:
+        return file
+    return file if time > now + CLOCK_SKEW else replace(file, time=time, time_source=source)
+
+
+def _verified(
+    file: SnapshotFile, sorter: ClusterSorter, unpacking: Unpacking, level: Level, etcd_version: str
+) -> SnapshotFile:
+    try:
+        with open_store(file.path, unpacking=unpacking) as store:
+            verification = verify(store, level, etcd_version=etcd_version)
+            file = replace(file, findings=verification.findings)
+            worst = max(file.findings, key=lambda finding: finding.severity, default=None)
+            if worst is not None and worst.severity is Severity.ERROR:
+                return replace(file, outcome=Outcome.DAMAGED, why=worst.evidence)
+            sorter.add(file.path, store)
+    except DAMAGE as problem:
+        return replace(file, outcome=Outcome.DAMAGED, why=problem.what)
+    except NO_ACCESS as problem:
+        return replace(file, outcome=Outcome.UNREADABLE, why=problem.what, error=problem)
+    inspection = verification.inspection
+    file = replace(file, outcome=Outcome.GOOD, revision=inspection.current_revision, keys=inspection.records.key_count)
+    if worst is not None and worst.severity is Severity.WARNING:
+        return replace(file, outcome=Outcome.USABLE, why=worst.evidence)
+    return file

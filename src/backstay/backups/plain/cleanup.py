@@ -1,0 +1,127 @@
+"""Removes old plain backups at one place; `policy.plain_retention` decides which backups are removed.
+
+Called after the new backup was stored. Only backups of the same cluster are considered. Before a backup is removed, the newer
+backups that make it unnecessary are read and verified; if one of them is bad, the decision is made again without the bad one. A
+backup is removed before its record, so that no backup is left without a record. Backups without a record stay, unless the user
+includes them; files with other names are never removed.
+
+The proof on which a backup may expire is in the record of a later one (`history.proof`). If that record goes first, a file
+`NAME.released` takes its place.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from backstay import errors
+from backstay.backups.plain.destination import Destination, Held, examine, flaw_of_bytes, uncompared_files
+from backstay.backups.plain.file_names import RELEASE_SUFFIX, parse_name, record_name
+from backstay.backups.plain.origin import ANY, Origin
+from backstay.policy.plain_retention import Decision, Retention, decide
+
+_LONGEST_UPLOAD = timedelta(days=2)
+"""How old a record without a backup must be before it is removed. The record is written first, and the upload may take long."""
+
+_CLOCKS_AGREE = timedelta(hours=1)
+"""The largest difference between two clocks that is ignored. It includes the time for reading a backup back."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cleanup:
+    """The plan or the result of a cleanup.
+
+    `flaws` has the reason for each backup that does not count as good, `removed` the deleted names. `failure` is the error that
+    interrupted the cleanup.
+    """
+
+    decision: Decision
+    flaws: dict[str, str]
+    removed: tuple[str, ...]
+    failure: errors.BackstayError | None = None
+
+
+def clean(
+    destination: Destination,
+    now: datetime,
+    retention: Retention,
+    cluster: Origin = ANY,
+    *,
+    dry_run: bool = False,
+    arrived: str = "",
+) -> Cleanup:
+    """Remove the backups of `cluster` that `retention` no longer keeps at `now`.
+
+    `arrived` is the name of the backup that was just stored. If the storage has given this file a much earlier time than `now`, the
+    earlier time replaces `now`. Errors of the store are raised only before the first removal.
+    """
+    if arrived:
+        now = _earlier(now, destination.store.stat(arrived).modified)
+    holdings = examine(destination, cluster)
+    backups = {held.file.name: held for held in holdings.backups}
+    decision = _proven_decision(destination, backups, holdings.released, now, retention)
+    flaws = {name: held.flaw for name, held in backups.items() if held.flaw}
+    if dry_run:
+        return Cleanup(decision, flaws, ())
+    removed: list[str] = []
+    try:
+        released = holdings.released | _keep_proofs(destination, backups, holdings.released, decision.keep)
+        for name in reversed(decision.remove):  # the oldest first
+            destination.store.delete(name)
+            removed.append(name)
+            destination.store.delete(record_name(name))
+        for name in released.difference(decision.keep):
+            destination.store.delete(name + RELEASE_SUFFIX)
+        for orphan in holdings.orphans:
+            parsed = parse_name(orphan)
+            if parsed is not None and now - parsed.saved > max(retention.keep, _LONGEST_UPLOAD):
+                destination.store.delete(orphan)
+    except errors.BackstayError as problem:
+        return Cleanup(decision, flaws, tuple(removed), problem)
+    return Cleanup(decision, flaws, tuple(removed))
+
+
+def _keep_proofs(
+    destination: Destination, backups: dict[str, Held], released: Collection[str], keep: Collection[str]
+) -> frozenset[str]:
+    """Release the backups in `keep` whose proof is about to be removed. Returns their names.
+
+    Holds count as removed here, because only a later record shows that such a removal is a release.
+    """
+    unheld = {name: replace(held, file=replace(held.file, is_held=False)) for name, held in backups.items()}
+    names = uncompared_files([unheld[name] for name in keep], released) - uncompared_files(unheld.values(), released)
+    for name in sorted(names):
+        with contextlib.suppress(errors.BlobExists):
+            destination.store.put(name + RELEASE_SUFFIX, b"this backup may expire, unless it has a hold\n")
+    return names
+
+
+def _earlier(now: datetime, storage: datetime) -> datetime:
+    """The time of the storage if `now` is much later, else `now`. If this host's clock is ahead, all backups look too old."""
+    return storage if now - storage > _CLOCKS_AGREE else now
+
+
+def _proven_decision(
+    destination: Destination, backups: dict[str, Held], released: Collection[str], now: datetime, retention: Retention
+) -> Decision:
+    """Decide what to remove, after verifying each backup that justifies a removal. Marks bad backups in `backups`."""
+    proven: set[str] = set()
+    while True:
+        uncompared = uncompared_files(backups.values(), released)
+        files = (replace(held.file, is_uncompared=name in uncompared) for name, held in backups.items())
+        decision = decide(files, now, retention)
+        if not decision.remove:
+            return decision
+        bad = False
+        for name in decision.relied_on:
+            record = backups[name].record
+            # A backup without a record was verified a moment ago, in `examine`.
+            flaw = "" if name in proven or record is None else flaw_of_bytes(destination.store, record)
+            proven.add(name)
+            if flaw:
+                held, bad = backups[name], True
+                backups[name] = replace(held, file=replace(held.file, good=False), record=None, flaw=flaw)
+        if not bad:
+            return decision

@@ -1,0 +1,242 @@
+"""One place with plain backups: lists them, checks whether each is good, and stores new ones.
+
+`cleanup` decides which backups are removed. Errors of the storage are raised, because they do not mean that a backup is bad.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.plain.file_names import HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, parse_name, record_name
+from backstay.backups.plain.metadata_file import (
+    LONGEST_BYTES,
+    BackupRecord,
+    RecordedComparison,
+    comparison_of,
+    decode_record,
+    is_about,
+    origin_of,
+)
+from backstay.backups.plain.origin import ANY, Origin
+from backstay.blobs import BlobStore
+from backstay.blobs.interface import Blob, Content, read_all
+from backstay.history.proof import Releases, StoredBackup, uncompared
+from backstay.policy.plain_retention import BackupFile, Whose
+from backstay.snapshot import opened
+from backstay.snapshot.verify import Level, verify
+
+
+@dataclass(frozen=True, slots=True)
+class Destination:
+    """A store of plain backups. `directory` is its directory on this machine, None for a remote store."""
+
+    store: BlobStore
+    directory: Path | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Held:
+    """A backup at a place, with its record. `flaw` says why the backup is not good; it is empty for a good backup."""
+
+    file: BackupFile
+    record: BackupRecord | None
+    flaw: str = ""
+    has_record: bool = True
+    """Whether it has a `.json`, readable or not."""
+    origin: Origin = ANY
+    """The cluster that the record names; `ANY` if the record names no cluster."""
+    recorded: RecordedComparison = field(default_factory=RecordedComparison)
+
+
+@dataclass(frozen=True, slots=True)
+class Holdings:
+    """Everything at a place that has the name of a plain backup. `orphans` are records without a backup."""
+
+    backups: tuple[Held, ...]
+    orphans: tuple[str, ...]
+    released: frozenset[str] = frozenset()
+    """The names of the backups with a file `NAME.released`. Some of these backups may be gone."""
+
+
+def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
+    """List the backups at `destination`. Raises the errors of the store.
+
+    Each backup is compared with its record. The result also shows whether the backup belongs to `cluster`.
+    """
+    blobs = {blob.name: blob for blob in destination.store.list(PREFIX)}
+    backups, orphans = [], []
+    for name, blob in blobs.items():
+        parsed = parse_name(name)
+        if parsed is None:
+            continue
+        if parsed.is_record:
+            if parsed.backup not in blobs and is_about(_fetched(destination, name), parsed.backup):
+                orphans.append(name)
+        else:
+            backups.append(_held(destination, blob, has_record=record_name(name) in blobs))
+    own = cluster.completed([backup.origin for backup in backups])
+    judged = []
+    for backup in backups:
+        file = replace(backup.file, whose=own.whose(backup.origin), is_held=backup.file.name + HOLD_SUFFIX in blobs)
+        judged.append(replace(backup, file=file))
+    released = frozenset(name.removesuffix(RELEASE_SUFFIX) for name in blobs if name.endswith(RELEASE_SUFFIX))
+    return Holdings(tuple(judged), tuple(orphans), frozenset(filter(parse_name, released)))
+
+
+def stored_backups(backups: Iterable[Held]) -> list[StoredBackup]:
+    """The files that backstay has made, for `history.proof`. They have no signer, and one lineage a cluster."""
+    return [
+        StoredBackup(file.name, _lineage_of(backup), "", file.saved, backup.recorded.comparison)
+        for backup in sorted(backups, key=lambda backup: backup.file.name)
+        if (file := backup.file).ours
+    ]
+
+
+def _lineage_of(backup: Held) -> str:
+    origin = backup.origin
+    return "" if backup.file.whose is Whose.OWN else f"{origin.name} {origin.cluster}"
+
+
+def releases_of(backups: Collection[Held], released: Collection[str]) -> Releases:
+    """A hold is stored before the record that names it. So if it is missing, a person or a recovery has removed it."""
+    ever_held = {name for backup in backups for name in backup.recorded.held}
+    return Releases(ever_held - {backup.file.name for backup in backups if backup.file.is_held}, released)
+
+
+def uncompared_files(backups: Collection[Held], released: Collection[str]) -> frozenset[str]:
+    """The names of the backups that must not expire."""
+    bad = {backup.file.name for backup in backups if not backup.file.good}
+    return uncompared(stored_backups(backups), releases_of(backups, released), bad)
+
+
+def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
+    parsed = parse_name(blob.name)
+    assert parsed is not None
+    if not has_record:
+        if destination.directory is None or not parsed.is_bare:
+            return Held(BackupFile(blob.name, parsed.saved, good=False, ours=False), None, "it has no .json", False)
+        found = _verified(destination.directory / blob.name, BackupFile(blob.name, parsed.saved, good=True, ours=False))
+        return replace(found, has_record=False)
+    content = _fetched(destination, record_name(blob.name))
+    record, origin, recorded = decode_record(content), origin_of(content), comparison_of(content)
+    flaw = record if isinstance(record, str) else _misfit(record, blob)
+    if isinstance(record, str) or flaw:
+        ours = is_about(content, blob.name)
+        return Held(
+            BackupFile(blob.name, parsed.saved, good=False, ours=ours), None, flaw, origin=origin, recorded=recorded
+        )
+    return Held(
+        BackupFile(blob.name, parsed.saved, good=True, revision=record.revision),
+        record,
+        origin=origin,
+        recorded=recorded,
+    )
+
+
+def origin_at(destination: Destination, backup: str) -> Origin:
+    """The cluster that the record of `backup` names. Raises the errors of the store."""
+    return origin_of(_fetched(destination, record_name(backup)))
+
+
+def comparison_at(destination: Destination, backup: str) -> RecordedComparison:
+    """The comparison in the record of `backup`. Raises the errors of the store."""
+    return comparison_of(_fetched(destination, record_name(backup)))
+
+
+def _fetched(destination: Destination, name: str) -> bytes:
+    """The bytes of a record; empty if it was deleted, or is too large for a record."""
+    try:
+        return read_all(destination.store, name, limit_bytes=LONGEST_BYTES)
+    except (errors.BlobNotFound, errors.BlobTooLarge):
+        return b""
+
+
+def _misfit(record: BackupRecord, blob: Blob) -> str:
+    if record.file != blob.name:
+        return f"its .json is about `{record.file}`"
+    return "" if record.size == blob.size else f"it has {blob.size} bytes, its .json says {record.size}"
+
+
+def _verified(path: Path, file: BackupFile) -> Held:
+    """Verify a snapshot without a record, which somebody has copied to the place."""
+    try:
+        with opened.open_file(path) as store:
+            verification = verify(store)
+    except errors.BackstayError as problem:
+        return Held(replace(file, good=False), None, f"its verification failed: {problem}")
+    if verification.reached < Level.COHERENT:
+        return Held(replace(file, good=False), None, "its verification failed")
+    return Held(replace(file, revision=verification.inspection.current_revision), None)
+
+
+def flaw_of_bytes(store: BlobStore, record: BackupRecord) -> str:
+    """Read the whole backup back and compare it with its record.
+
+    Returns the problem, or an empty string. Raises the errors of the store, unless the backup is missing.
+    """
+    digest, size = hashlib.sha256(), 0
+    try:
+        for chunk in store.get(record.file):
+            digest.update(chunk)
+            size += len(chunk)
+    except errors.BlobNotFound:
+        return "it is gone"
+    if size != record.size:
+        return f"{size} bytes arrived, its .json says {record.size}"
+    return "" if digest.hexdigest() == record.sha256 else "its SHA-256 differs from that in its .json"
+
+
+def deliver(
+    destination: Destination, record: BackupRecord, content: Content, record_bytes: bytes, *, reads_back: bool
+) -> None:
+    """Store the record of a backup, then the backup, and check that it is complete.
+
+    If the process is killed in between, only a record is left, and a cleanup removes it later. Raises the errors of the store. If
+    the stored backup differs from what was sent, removes it and raises `STORAGE_BROKEN_OFF`. A backup that cannot be read back at
+    the moment stays, because it may be the last good one.
+    """
+    store, beside = destination.store, record_name(record.file)
+    limit = store.features().create_limit_bytes
+    store.put(beside, record_bytes)
+    try:
+        store.put(record.file, content, create_only=limit is None or record.size <= limit)
+    except BaseException as problem:
+        with contextlib.suppress(errors.BackstayError):
+            if not _may_be_there(store, record, problem):
+                store.delete(beside)
+        raise
+    try:
+        flaw = _flaw_on_arrival(store, record, reads_back=reads_back)
+    except errors.BackstayError as problem:
+        what = f"`{record.file}` was sent and exists, but could not be read back"
+        raise problem.kind.error(what, where=store.location, why=problem.why or problem.what) from problem
+    if flaw:
+        with contextlib.suppress(errors.BackstayError):
+            store.delete(record.file)
+            store.delete(beside)
+        raise errors.STORAGE_BROKEN_OFF.error(
+            f"the uploaded backup `{record.file}` was incomplete or damaged, and was deleted",
+            where=store.location,
+            why=flaw,
+        )
+
+
+def _may_be_there(store: BlobStore, record: BackupRecord, problem: BaseException) -> bool:
+    """Whether a backup exists although its upload failed: the backup can be complete even if the answer was lost."""
+    if isinstance(problem, errors.BackstayError) and problem.kind is errors.BLOB_EXISTS:
+        return False  # the existing file is not ours
+    try:
+        return store.stat(record.file).size == record.size
+    except errors.BlobNotFound:
+        return False
+
+
+def _flaw_on_arrival(store: BlobStore, record: BackupRecord, *, reads_back: bool) -> str:
+    arrived = store.stat(record.file).size
+    flaw = "" if arrived == record.size else f"{arrived} of {record.size} bytes arrived"
+    return flaw_of_bytes(store, record) if not flaw and reads_back else flaw

@@ -1,0 +1,186 @@
+"""The record of a plain backup: a `.json` beside it, with the snapshot's status as `etcdutl` prints it, and our own fields.
+
+    {"hash": 2404021834, "revision": 12458, "totalKey": 2847, "totalSize": 8507392, "version": "3.6.0",
+     "backstay": {"format": 1, "file": "etcd-backup-20261127-183000.db.zst.age", "saved": "2026-11-27T18:30:00+00:00",
+                  "size": 2101777, "sha256": "...", "verified": "coherent", "cluster": "cdf818194e3a8c32", ...}}
+
+Pure. The record is written before its backup, so a backup is never without its record. The record is not signed: it
+protects against accidents, not against somebody who can write to the storage.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, NamedTuple
+
+from backstay.backups.plain.origin import ANY, Origin
+from backstay.formats.comparison import Comparison, Outcome
+from backstay.snapshot.save import SaveReport, Verdict
+from backstay.snapshot.verify import Level
+from backstay.text.values import hex_id
+
+LONGEST_BYTES = 1 << 20
+_FORMAT = 1
+_SHA256 = re.compile("[0-9a-f]{64}")
+_ENOUGH = {str(level) for level in Level if level >= Level.AUTHENTIC}
+
+
+@dataclass(frozen=True, slots=True)
+class BackupRecord:
+    """The content of a record. `saved` is in UTC; `size` and `sha256` are those of the stored file."""
+
+    file: str
+    saved: datetime
+    size: int
+    sha256: str
+    revision: int
+    origin: Origin = ANY
+
+
+class RecordedComparison(NamedTuple):
+    """What the host has found before it stored a backup, and the backups that it has `held` because of that."""
+
+    comparison: Comparison | None = None
+    held: tuple[str, ...] = ()
+    keys: int | None = None
+    """How many keys of the backup count for `max_key_loss`."""
+
+
+def encode_record(
+    record: BackupRecord, report: SaveReport, *, compressed: bool, encrypted_to: tuple[str, ...]
+) -> bytes:
+    """Encode the record of the backup that `report` describes."""
+    kv = report.hash_kv
+    value = {
+        **report.status.as_json(),
+        "backstay": {
+            "format": _FORMAT,
+            "file": record.file,
+            "saved": record.saved.astimezone(UTC).isoformat(),
+            "size": record.size,
+            "sha256": record.sha256,
+            "verified": str(report.reached),
+            "checks": [check.name for check in report.checks],
+            "findings": [finding.code for finding in report.findings],
+            "compressed": compressed,
+            "encrypted_to": list(encrypted_to),
+            "snapshot": {
+                "size": report.size,
+                "sha256_of_content": report.sha256,
+                "compact_revision": report.compact_revision,
+                "hash_kv": None if kv is None else kv.hash,
+            },
+            "cluster": record.origin.cluster,
+            "cluster_name": record.origin.name,
+            "endpoint": report.endpoint,
+            "member": hex_id(report.member_id),
+            "etcd_version": report.etcd_version,
+            "members_compared": sum(comparison.verdict is Verdict.SAME for comparison in report.comparisons),
+        },
+    }
+    return json.dumps(value, indent=1).encode() + b"\n"
+
+
+def with_comparison(data: bytes, comparison: Comparison, held: tuple[str, ...], keys: int | None = None) -> bytes:
+    """Add a comparison and the number of counted `keys` to an encoded record. Each place has its own."""
+    value = json.loads(data)
+    value["backstay"]["comparison"] = {**comparison._asdict(), "outcome": comparison.outcome.value, "held": held}
+    if keys is not None:
+        value["backstay"]["comparison"]["keys"] = keys
+    return json.dumps(value, indent=1).encode() + b"\n"
+
+
+def comparison_of(data: bytes) -> RecordedComparison:
+    """The comparison in a record. Earlier releases have written none."""
+    try:
+        fields = _decoded(data)["backstay"]["comparison"]
+        other, series, number = _text(fields["other"]), _text(fields["series"]), _count(fields["number"]) or 0
+        held = tuple(map(_text, fields["held"]))
+        return RecordedComparison(
+            Comparison(Outcome(fields["outcome"]), other, series, number), held, _count(fields.get("keys"))
+        )
+    except (KeyError, TypeError, ValueError):
+        return RecordedComparison()
+
+
+def is_about(data: bytes, backup: str) -> bool:
+    """Whether `data` is a record that backstay wrote for `backup`. The other fields of the record may be invalid."""
+    ours = _ours(_decoded(data))
+    return ours is not None and ours.get("file") == backup
+
+
+def origin_of(data: bytes) -> Origin:
+    """The cluster that the record in `data` names."""
+    ours = _ours(_decoded(data)) or {}
+    cluster, member, name = (_text(ours.get(key)) for key in ("cluster", "member", "cluster_name"))
+    return Origin(cluster, frozenset({member} - {""}), name)
+
+
+def endpoint_of(data: bytes) -> str:
+    """The client URL from which the backup was taken; empty if the record in `data` does not say."""
+    return _text((_ours(_decoded(data)) or {}).get("endpoint"))
+
+
+def decode_record(data: bytes) -> BackupRecord | str:
+    """Decode the record in `data`. If the record is not valid, returns the reason as text."""
+    value = _decoded(data)
+    if value is None:
+        return "its .json is not JSON"
+    ours = _ours(value)
+    if ours is None:
+        return "its .json does not say that backstay verified it"
+    if ours.get("format") != _FORMAT:
+        return f"its .json has a format that is not known: {str(ours.get('format'))[:20]!r}"
+    if ours.get("verified") not in _ENOUGH:
+        return "its .json does not say that it was verified"
+    size, revision, saved = _count(ours.get("size")), _count(value.get("revision")), _time(ours.get("saved"))
+    file, sha256 = ours.get("file"), ours.get("sha256")
+    if not isinstance(file, str) or size is None or revision is None or saved is None:
+        return "its .json lacks file, size, revision or time"
+    if not isinstance(sha256, str) or _SHA256.fullmatch(sha256) is None:
+        return "its .json has no SHA-256"
+    return BackupRecord(file, saved, size, sha256, revision, origin_of(data))
+
+
+def hash_when_saved(data: bytes, backup: str) -> tuple[int, int] | None:
+    """The HashKV and the revision of `backup` from the record in `data`; None if the record does not have both."""
+    value = _decoded(data)
+    ours = _ours(value)
+    snapshot = ours.get("snapshot") if ours is not None and ours.get("file") == backup else None
+    found = (snapshot.get("hash_kv"), value.get("revision")) if isinstance(snapshot, Mapping) else (None, None)
+    hash_kv, revision = map(_count, found)
+    return None if hash_kv is None or revision is None else (hash_kv, revision)
+
+
+def _decoded(data: bytes) -> Any:
+    try:
+        return json.loads(data)
+    except (ValueError, RecursionError):
+        return None
+
+
+def _ours(value: Any) -> Mapping[str, Any] | None:
+    ours = value.get("backstay") if isinstance(value, Mapping) else None
+    return ours if isinstance(ours, Mapping) else None
+
+
+def _text(value: object) -> str:
+    return value if isinstance(value, str) else ""
+
+
+def _count(value: object) -> int | None:
+    return value if isinstance(value, int) and not isinstance(value, bool) and value >= 0 else None
+
+
+def _time(value: object) -> datetime | None:
+    if not isinstance(value, str):
+        return None
+    try:
+        time = datetime.fromisoformat(value)
+        return time.astimezone(UTC) if time.tzinfo is not None else None
+    except (ValueError, OverflowError):
+        return None

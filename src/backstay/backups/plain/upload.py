@@ -1,0 +1,79 @@
+"""Packs a snapshot once, and stores it at each place.
+
+If a place is full, old backups are removed there before a second attempt. Called by `run` and by the plain copies of
+`agent`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.plain.cleanup import clean
+from backstay.backups.plain.compress_encrypt import Sealing, digest_of, seal
+from backstay.backups.plain.destination import Destination, deliver
+from backstay.backups.plain.file_names import make_name
+from backstay.backups.plain.metadata_file import BackupRecord, encode_record
+from backstay.backups.plain.origin import Origin
+from backstay.blobs import file_content
+from backstay.durable import Disk
+from backstay.policy.plain_retention import Retention
+from backstay.snapshot.save import SaveReport
+from backstay.telemetry import Progress
+from backstay.text.values import hex_id
+
+READ_BACK_BYTES = 64 << 20
+"""Up to this size, a backup is read back from a remote place even if the user did not ask for it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Parcel:
+    """The packed backup at `path`, its record, and the encoded record. `cluster` is the cluster that was backed up."""
+
+    path: Path
+    record: BackupRecord
+    record_bytes: bytes
+    cluster: Origin
+
+
+def pack(
+    saved: SaveReport,
+    scratch: Path,
+    time: datetime,
+    sealing: Sealing,
+    *,
+    disk: Disk,
+    progress: Progress,
+    cluster_name: str = "",
+) -> Parcel:
+    """Compress and encrypt the snapshot as `sealing` says. `cluster_name` is the name in `backstay.toml`. Raises as `seal` does."""
+    path = saved.path
+    if not sealing.is_plain:
+        path = scratch
+        seal(saved.path, path, sealing, disk, progress)
+    size, sha256 = digest_of(path)
+    name = make_name(time, compressed=sealing.compress, encryption=sealing.encryption)
+    own = hex_id(saved.member_id)
+    members = frozenset({own, *(hex_id(comparison.member_id) for comparison in saved.comparisons)})
+    cluster = Origin("" if saved.cluster_id is None else hex_id(saved.cluster_id), members, cluster_name)
+    record = BackupRecord(name, time, size, sha256, saved.revision, replace(cluster, members=frozenset({own})))
+    labels = sealing.recipients.labels if sealing.recipients is not None else ()
+    return Parcel(path, record, encode_record(record, saved, compressed=sealing.compress, encrypted_to=labels), cluster)
+
+
+def bring(
+    destination: Destination, parcel: Parcel, now: datetime, retention: Retention, *, verify_copy: bool = False
+) -> None:
+    """Store the packed backup at `destination`. Raises as `deliver` does."""
+    record = parcel.record
+    reads_back = verify_copy or destination.directory is not None or record.size <= READ_BACK_BYTES
+    content = file_content(parcel.path)
+    try:
+        deliver(destination, record, content, parcel.record_bytes, reads_back=reads_back)
+    except errors.StorageFull:
+        # Expired backups can be removed before the new one is stored, because the newest good backup always stays.
+        if not clean(destination, now, retention, parcel.cluster).removed:
+            raise
+        deliver(destination, record, content, parcel.record_bytes, reads_back=reads_back)

@@ -1,0 +1,122 @@
+"""Opens what is left of a repository after its oldest files were deleted, for example by a lifecycle rule.
+
+The root key in the recovery kit takes the place of `backstay.json`. Every check that is still possible is made, and
+`Repository.unchecked` names the others. The loss of the *newest* manifest or trust document stays an error, because that is how
+a rollback looks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from backstay import errors
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.repair.documents import ROOT_DOCUMENTS, lost_manifests, overlay_documents, signed_document
+from backstay.blobs.interface import BlobStore, read_all
+from backstay.blobs.wrappers.overlay import OverlayStore
+from backstay.crypto.key_services import KeyServices
+from backstay.crypto.key_slots import SlotIdentity
+from backstay.crypto.signatures import LARGEST_DOCUMENT
+from backstay.repository import object_names
+from backstay.repository.description import Description, Encryption, decode_description
+from backstay.repository.lineage.catalogue import BROKEN, listed_manifests
+from backstay.repository.lineage.manifest import Manifest, decode_manifest
+from backstay.repository.losses import Losses, ManifestRange
+from backstay.repository.notes.write_offs import written_off
+from backstay.repository.repository import Repository, sha256_text
+from backstay.repository.trust.documents import Trust, TrustedWriter, decode_trust
+
+
+def open_remains(
+    store: BlobStore, repository_id: str, roots: Sequence[str], identities: Sequence[SlotIdentity], state: WriterState
+) -> Repository:
+    """Open a damaged repository read-only. `roots` are the public root keys of the given kits.
+
+    Raises `SIGNING_KEY_INVALID` for the kit of another repository, and the errors of `open_repository` and `require_seen`.
+    """
+    view = OverlayStore(store)
+    overlay_documents(view, list(filter(None, [state.root_documents()])), ROOT_DOCUMENTS, repository_id)
+    unchecked = [f"`{name}` is lost, so this host's copy of it was used" for name in view.sources]
+    trust = _newest_trust(view, repository_id, tuple(roots))
+    if trust is None:
+        trust = _assumed_trust(view, repository_id)
+        keys = ", ".join(writer.key[:16] for writer in trust.writers)
+        unchecked.append(
+            "the list of trusted hosts is lost, so backstay could NOT check who made the backups: a revoked host, or anybody "
+            f"who can write to the storage, could have forged them (they are signed with these keys: {keys})"
+        )
+    description = _description(view, repository_id, tuple(roots), trust, is_sealed=bool(identities))
+    repository = Repository(view, description, trust, identities, KeyServices({}))
+    state.require_same_trust(repository)
+    seen = {lineage: (sequence, sha256) for lineage, sequence, sha256 in state.seen_manifests()}
+    gaps = _older_gaps(repository, lost_manifests(repository, seen))
+    repository.losses = written_off(repository) | Losses(manifests=gaps)
+    state.require_seen(repository)
+    unchecked += [f"the signed list of backups lacks `{gap}`" for gap in gaps]
+    unchecked.append(
+        "files of this repository were deleted or damaged, perhaps by a lifecycle rule, so backstay could not check "
+        "whether newer backups, or revocations of keys, are gone too"
+    )
+    repository.unchecked = tuple(unchecked)
+    return repository
+
+
+def _older_gaps(repository: Repository, gaps: Sequence[ManifestRange]) -> tuple[ManifestRange, ...]:
+    """The gaps that an intact manifest follows."""
+    listed = listed_manifests(repository)
+    return tuple(gap for gap in gaps if gap.last + 1 in listed.get(gap.lineage, ()))
+
+
+def _description(
+    store: BlobStore, repository_id: str, roots: tuple[str, ...], trust: Trust, *, is_sealed: bool
+) -> Description:
+    if signed_document(store, object_names.DESCRIPTION) is None:
+        # Whoever gives a key expects encryption. Otherwise a forger would not even need the public key of a recipient.
+        return Description(
+            repository=repository_id,
+            created=trust.time,
+            encryption=Encryption.SEALED if is_sealed or trust.recipients else Encryption.PLAINTEXT,
+            single_writer=False,
+            root=roots,
+        )
+    description = decode_description(read_all(store, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT))
+    if set(roots).isdisjoint(description.root):
+        raise errors.SIGNING_KEY_INVALID.error(
+            "the recovery kit belongs to another repository",
+            where=store.location,
+            next_step="give the recovery kit of this repository with --identity FILE",
+        )
+    return description
+
+
+def _newest_trust(store: BlobStore, repository_id: str, roots: tuple[str, ...]) -> Trust | None:
+    """The last trust document, which is complete without the earlier ones; None if there is none."""
+    number = max((object_names.trust_number(blob.name) or 0 for blob in store.list(object_names.TRUST)), default=0)
+    if not number:
+        return None
+    name = object_names.trust(number)
+    document = signed_document(store, name)
+    if document is None and number == 1:
+        return None
+    previous = str(document.fields.get("previous")) if document is not None else ""
+    return decode_trust(read_all(store, name, limit_bytes=LARGEST_DOCUMENT), number, repository_id, roots, previous)
+
+
+def _assumed_trust(store: BlobStore, repository_id: str) -> Trust:
+    """A trust document that accepts every key that has signed a manifest."""
+    manifests: list[Manifest] = []
+    for blob in store.list(object_names.MANIFESTS):
+        if (position := object_names.parse_manifest_name(blob.name)) is not None:
+            with suppress(errors.BlobNotFound, errors.BlobTooLarge, *BROKEN):
+                data = read_all(store, blob.name, limit_bytes=LARGEST_DOCUMENT)
+                manifests.append(decode_manifest(data, *position, repository_id, sha256_text(data)))
+    if not manifests:
+        raise errors.POINT_NOT_FOUND.error("no backup is left at this location", where=store.location)
+    keys = sorted({manifest.writer for manifest in manifests})
+    return Trust(
+        number=max(manifest.trust for manifest in manifests),
+        time=min(manifest.time for manifest in manifests),
+        writers=tuple(TrustedWriter(key=key, label=f"unknown key {key[:16]}") for key in keys),
+        recipients=(),
+    )

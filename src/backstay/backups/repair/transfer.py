@@ -1,0 +1,181 @@
+"""Takes lost backups from another repository of the same cluster.
+
+The repositories of backstay.toml have different keys, and so no file in common. But `run` stores one snapshot in all of them,
+with the same time. That snapshot is restored from the other repository and stored again. It needs a new lineage, so it
+names the lost backup, whose place in the history it takes. It also gets the holds and the proof of that backup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from backstay import errors
+from backstay.backups.create.changed_records import compute
+from backstay.backups.create.create import examine
+from backstay.backups.repair.plan import RepairPlan
+from backstay.backups.restore.restore import plan_restore, restore
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.durable import LocalDisk, scratch_directory
+from backstay.formats.comparison import Comparison, Outcome
+from backstay.history.retained import uncompared_points
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
+from backstay.repository.losses import ManifestRange
+from backstay.repository.notes.releases import Release, put_release
+from backstay.repository.points.companions import CompanionsDraft, CopiedCompanions
+from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
+from backstay.repository.points.reader import PointReader
+from backstay.repository.points.writer import back_up
+from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import carry_hold
+from backstay.repository.retention.holds import Hold, read_holds
+from backstay.runtime.clock import Clock
+from backstay.snapshot.opened import open_file
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Transfer:
+    """The backup `point` in `source`, which has the `name` in backstay.toml."""
+
+    name: str
+    source: Repository
+    point: Manifest
+    gaps: tuple[ManifestRange, ...]
+    """The lost manifests among which the backup may have been."""
+    is_compared: bool
+    """Whether `source` has the proof on which the backup may expire."""
+
+
+def find_transfers(
+    plan: RepairPlan, earlier: Sequence[Manifest], gaps: Sequence[ManifestRange], name: str, source: Repository
+) -> list[Transfer]:
+    """The backups in `source` that `plan` writes off, that an `earlier` repair has written off, or that fit into `gaps`."""
+    catalogue = plan.catalogue
+    lost_ids = {point.id for point in plan.write_off}
+    present = {(point.cluster, point.time) for point in catalogue.points if point.id not in lost_ids}
+    lost = {(point.cluster, point.time) for point in (*plan.write_off, *earlier)} - present
+    known = {(point.cluster, point.time) for point in (*catalogue.points, *catalogue.expired, *catalogue.swept)}
+    transfers = []
+    offered = read_catalogue(source)
+    uncompared = uncompared_points(source, offered)
+    for point in offered.points:
+        is_known = (point.cluster, point.time) in known
+        fitting = tuple(gap for gap in gaps if not is_known and _fits(point, gap, plan))
+        if fitting or (point.cluster, point.time) in lost:
+            transfers.append(
+                Transfer(name=name, source=source, point=point, gaps=fitting, is_compared=point.id not in uncompared)
+            )
+    return transfers
+
+
+def _fits(point: Manifest, gap: ManifestRange, plan: RepairPlan) -> bool:
+    """Whether the manifests around `gap` allow that `point` was in it."""
+    around = next((lineage.manifests for lineage in plan.catalogue.lineages if lineage.id == gap.lineage), ())
+    if not around:
+        return gap in plan.losses.manifests  # the lineage of an earlier gap has expired since
+    before = [own.time for own in around if own.sequence < gap.first and own.kind == BACKUP]
+    after = [own.time for own in around if own.sequence > gap.last]
+    is_between = max(before, default=point.time) <= point.time <= min(after, default=point.time)
+    return is_between and point.cluster == around[0].cluster
+
+
+def transfer_backups(
+    repository: Repository, transfers: Sequence[Transfer], writer: Writer, clock: Clock
+) -> Iterator[tuple[Transfer, Manifest | errors.BackstayError]]:
+    """Store each backup once. Yields the new backup, or the error: a damaged source does not stop the others."""
+    previous: dict[str, WriterMemory] = {}
+    done: set[tuple[str, datetime]] = set()
+    for transfer in transfers:
+        cluster = transfer.point.cluster
+        if (cluster, transfer.point.time) in done:
+            continue
+        try:
+            lost = _lost_id(repository, transfer)
+            committed = _transfer_backup(repository, transfer, lost, previous.get(cluster), writer, clock)
+        except errors.BackstayError as problem:
+            yield transfer, problem
+            continue
+        previous[cluster] = committed.memory
+        done.add((cluster, transfer.point.time))
+        _copy_holds(repository, committed.manifest, transfer.gaps, writer)
+        if transfer.is_compared:
+            release = Release(writer.now, (committed.manifest.id,), compared_with=f"a later backup in {transfer.name}")
+            put_release(repository, release, writer.key, writer.entropy)
+        yield transfer, committed.manifest
+
+
+def _lost_id(repository: Repository, transfer: Transfer) -> str:
+    """The id of the backup that `transfer` replaces. The sequence is 0 if several lost manifests may have been this backup."""
+    for point in read_catalogue(repository).expired:
+        if (point.cluster, point.time) == (transfer.point.cluster, transfer.point.time):
+            return "{}-{}".format(*point.original)
+    for gap in transfer.gaps:
+        return f"{gap.lineage}-{gap.first if len(transfer.gaps) == 1 and gap.first == gap.last else 0}"
+    return ""
+
+
+def _copy_holds(repository: Repository, new: Manifest, gaps: Sequence[ManifestRange], writer: Writer) -> None:
+    """Protect the new backup as the lost one was protected."""
+    active = [hold for hold in read_holds(repository) if hold.is_active(writer.now)]
+    if not active:
+        return
+    lost = {
+        point.id
+        for point in read_catalogue(repository).expired
+        if (point.cluster, point.time) == (new.cluster, new.time)
+    }
+    lost.update(
+        f"{gap.lineage}-{sequence}"
+        for gap in gaps
+        for sequence in _held_sequences(active)
+        if gap.first <= sequence <= gap.last
+    )
+    for hold in active:
+        if not lost.isdisjoint(hold.points):
+            carry_hold(repository, hold, new, writer.key, entropy=writer.entropy)
+
+
+def _held_sequences(holds: Sequence[Hold]) -> set[int]:
+    return {int(point.partition("-")[2]) for hold in holds for point in hold.points}
+
+
+def _transfer_backup(
+    repository: Repository, transfer: Transfer, lost: str, previous: WriterMemory | None, writer: Writer, clock: Clock
+) -> CommittedPoint:
+    """Restore one backup, and store it in `repository` after the `previous` one. Raises the errors of both steps."""
+    point = PointReader(transfer.source, transfer.point)
+    with scratch_directory(writer.spill, in_clear=True) as directory:
+        file = directory / "backup.db"
+        restore(
+            point,
+            plan_restore(point, file),
+            disk=LocalDisk(),
+            clock=clock,
+            entropy=writer.entropy,
+            progress=writer.progress,
+        )
+        with open_file(file) as store:
+            inspection, _ = examine(store, writer.progress, classifies=True)
+            classification, built = compute(store, inspection.classification)
+            hash_kv = inspection.hash_kv
+            assert hash_kv is not None  # the restore has computed it too
+            draft = BackupDraft(
+                cluster=transfer.point.cluster,
+                file=FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
+                hash_kv=HashFacts(hash_kv.hash, hash_kv.revision, hash_kv.compact_revision),
+                source=point.facts.source,
+                tags=point.facts.tags,
+                companions=_companions(point),
+                lineage=writer.entropy(8).hex(),
+                comparison=Comparison(Outcome.REPLACES, lost),
+            )
+            return back_up(repository, store, classification, draft, previous, replace(writer, now=transfer.point.time))
+
+
+def _companions(point: PointReader) -> CompanionsDraft | None:
+    for run in point.manifest.of_kind(ObjectClass.COMPANIONS):
+        return CompanionsDraft(CopiedCompanions(digest=run.sha256, elements=tuple(point.run(run).entries())))
+    return None

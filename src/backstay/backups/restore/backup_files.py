@@ -1,0 +1,182 @@
+"""Finds the snapshots on this host, newest first. Checks each file quickly, and the SHA-256 of the newest file.
+
+For `doctor` and `recover`. Searches the usual and the specified directories, and dated folders in them. Scripts use many names,
+so the first bytes of a file decide whether it is a snapshot. Changes nothing.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+from backstay.backups.plain.file_names import record_name
+from backstay.backups.plain.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, endpoint_of, origin_of
+from backstay.errors import BackstayError
+from backstay.host import DiskSpace, Host
+from backstay.host.silent_mounts import Mount, is_below
+from backstay.snapshot.opened import open_file
+from backstay.snapshot.opened.file_type import HEAD_BYTES, UNFINISHED, is_database, packing
+
+USUAL_DIRECTORIES = (
+    "/var/lib/backstay/snapshots",
+    "/backup",
+    "/backups",
+    "/var/backup",
+    "/var/backups",
+    "/var/backups/etcd",
+    "/var/lib/etcd-backup",
+    "/opt/etcd-backup",
+    "/opt/rke/etcd-snapshots",
+    "/home/core/assets/backup",  # house: allow-path: every OpenShift host has it
+    "/var/lib/rancher/k3s/server/db/snapshots",
+    "/var/lib/rancher/rke2/server/db/snapshots",
+)
+MOST_FILES = 200
+_ARCHIVES = (".tar", ".tar.gz", ".tgz", ".tar.zst", ".tar.xz", ".tar.bz2")
+"""The suffixes of archives with several files, which do not count as snapshots. Often they contain manifests and certificates."""
+_CHUNK_BYTES = 1 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class BackupFile:
+    """A file that looks like a snapshot. `problem` is the first problem that the quick check has found, "" if there is none."""
+
+    path: Path
+    modified: datetime
+    size: int
+    problem: str = ""
+    revision: int | None = None
+    """None if the file is packed and has no `.json` with the revision."""
+    cluster: str = ""
+    """The id of its cluster from the `.json` beside it, "" if unknown."""
+    saved: datetime | None = None
+    """When the backup was saved, from the `.json`. `modified` may be later, because copying a file can change that time."""
+    endpoint: str = ""
+    """The client URL from which it was taken, from the `.json`."""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupFacts:
+    """The backups in one directory, newest first, and the disk they are on."""
+
+    directory: Path
+    files: tuple[BackupFile, ...]
+    disk: DiskSpace | None
+
+
+def look(
+    host: Host, named: Iterable[Path], data_dir: Path | None, silent: Sequence[Mount] = ()
+) -> tuple[BackupFacts, ...]:
+    """Find the backups. The result has every directory in `named`, but a usual directory only if it has backups."""
+    named = tuple(named)
+    directories = dict.fromkeys([*named, *(host.path(usual) for usual in USUAL_DIRECTORIES)])
+    found = []
+    seen: set[Path] = set()
+    for directory in directories:
+        if is_below(directory, silent) or (data_dir is not None and directory.is_relative_to(data_dir)):
+            continue
+        files = tuple(file for file in _files(directory, silent) if file.path not in seen)
+        seen.update(file.path for file in files)
+        if files or directory in named:
+            found.append(BackupFacts(directory, files, host.disk(directory)))
+    return tuple(found)
+
+
+def problem_of(path: Path, *, with_digest: bool) -> str:
+    """The problem of a snapshot file, "" if there is none. Reads its beginning and end, or with `with_digest` the whole file."""
+    return _check(path, with_digest=with_digest)[0]
+
+
+def _files(directory: Path, silent: Sequence[Mount]) -> tuple[BackupFile, ...]:
+    paths = [path for path in _files_below(directory, silent) if _is_snapshot(path)]
+    statuses = sorted(((path.stat(), path) for path in paths), key=lambda entry: -entry[0].st_mtime)
+    found = []
+    for number, (status, path) in enumerate(statuses[:MOST_FILES]):
+        problem, revision = _check(path, with_digest=number == 0)
+        changed = datetime.fromtimestamp(status.st_mtime, UTC)
+        cluster, endpoint, record = _read_record(path)
+        saved = None
+        if record is not None:
+            saved, revision = record.saved, record.revision if revision is None and not problem else revision
+        found.append(BackupFile(path, changed, status.st_size, problem, revision, cluster, saved, endpoint))
+    return tuple(found)
+
+
+def _read_record(path: Path) -> tuple[str, str, BackupRecord | None]:
+    """The content of the `.json` beside a backup: the id of its cluster, its endpoint, and the record if it is complete."""
+    try:
+        with path.with_name(record_name(path.name)).open("rb") as file:
+            data = file.read(LONGEST_BYTES)
+    except OSError:
+        return "", "", None
+    record = decode_record(data)
+    return origin_of(data).cluster, endpoint_of(data), record if isinstance(record, BackupRecord) else None
+
+
+def _files_below(directory: Path, silent: Sequence[Mount]) -> Iterator[Path]:
+    """The files in a directory and in its folders, because some tools create a folder for each date."""
+    for entry in (child for child in _entries(directory) if not is_below(child, silent)):
+        try:
+            if entry.is_file():
+                yield entry
+            elif entry.is_dir() and not (entry / "member").is_dir():
+                yield from [child for child in _entries(entry) if child.is_file()]
+        except OSError:
+            continue  # not readable for this user
+
+
+def _entries(directory: Path) -> list[Path]:
+    try:
+        return sorted(directory.iterdir())
+    except OSError:
+        return []
+
+
+def _is_snapshot(path: Path) -> bool:
+    name = path.name.lower()
+    if name.endswith(UNFINISHED):
+        return False
+    try:
+        if is_database(_head_of(path)):
+            return True
+    except OSError:
+        return False
+    # A packed file, or a file without a valid beginning, counts as a snapshot if its name looks like one.
+    is_called_one = ".db" in name or ("etcd" in name and "snap" in name) or "on-demand" in name
+    return is_called_one and not name.endswith((*_ARCHIVES, ".json", ".hold", ".sha256", ".md5", ".yaml", ".log"))
+
+
+def _head_of(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return file.read(HEAD_BYTES)
+
+
+def _check(path: Path, *, with_digest: bool) -> tuple[str, int | None]:
+    """The problem of a file, and its newest revision if that can be read without unpacking."""
+    try:
+        if packing(_head_of(path), path.name):
+            return "", None
+        with open_file(path) as store:
+            if store.database.missing_bytes:
+                return f"{store.database.missing_bytes} bytes are missing: the copy was cut short", None
+            if store.trailer is None:
+                return "it has no SHA-256 at its end", None
+            if with_digest and _digest(store.place, store.content_size) != store.trailer:
+                return "its SHA-256 does not fit: it changed after it was saved", None
+            return "", store.revision
+    except BackstayError as problem:
+        return problem.what, None
+    except OSError as problem:
+        return problem.strerror or str(problem), None
+
+
+def _digest(path: Path, size: int) -> bytes:
+    digest = hashlib.sha256()
+    with path.open("rb") as file:
+        while size and (chunk := file.read(min(size, _CHUNK_BYTES))):
+            digest.update(chunk)
+            size -= len(chunk)
+    return digest.digest()

@@ -1,0 +1,326 @@
+"""Tests a restore: restores a file into a scratch directory, starts a real etcd there, and compares etcd's content with the file.
+
+Called by `backstay drill`. A drill writes data only to a scratch directory, and deletes it. If a drill is killed, the next
+drill deletes its directory. If something could not be compared, the report says so and the level is not `drilled`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.plain.file_names import record_name
+from backstay.backups.plain.metadata_file import LONGEST_BYTES, hash_when_saved
+from backstay.backups.restore.drill_times import DrillTimes, remember_times
+from backstay.backups.restore.drilled_files import remember_drilled
+from backstay.backups.restore.server_check import ServerAnswer, ask, count_restored, unasked
+from backstay.cluster.etcd_binary import HOW_TO_GET_ETCD, EtcdProgram
+from backstay.cluster.quarantine import quarantined
+from backstay.durable import Disk, scratch_directory, scratch_place
+from backstay.errors import BackstayError
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.formats.hashkv import HashKV
+from backstay.runtime.clock import Clock
+from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.hash import hash_kv_of
+from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.opened.downloads import shown
+from backstay.snapshot.restore import Changes, RestorePlan, RestoreResult, Target
+from backstay.snapshot.restore.plan import encryption_notice
+from backstay.telemetry import Progress
+from backstay.text.values import Revision
+
+MEMBER_NAME = "default"
+
+
+class Restored(NamedTuple):
+    """A data directory for a drill. `checksums` are those against which its source was verified."""
+
+    plan: RestorePlan
+    result: RestoreResult
+    checksums: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class DrillOptions:
+    """The options of a drill.
+
+    If `program` is None, no server is started, and the file is only restored and verified. `user` and `password` are needed if
+    etcd's access control is on. With several `members`, the other members join the restored one, and all are checked; a damaged
+    file then gives a report with the failed check instead of an error.
+    """
+
+    source: Path
+    program: EtcdProgram | None
+    scratch: Path | None = None
+    skip_hash_check: bool = False
+    user: str = ""
+    password: str = ""
+    unpacking: Unpacking | None = None
+    members: int = 1
+    state_directory: Path | None = None
+    """Where this host keeps the times of its drills, and the checksums of their data."""
+    restore: Callable[[Target], Restored] | None = None
+    """Writes and proves the data directory, if the source is not a file."""
+
+
+@dataclass(frozen=True, slots=True)
+class Phase:
+    """One phase and how long it took."""
+
+    name: str
+    seconds: float
+
+
+@dataclass(frozen=True, slots=True)
+class DrillReport:
+    """The result, with the fields of the JSON output. `level` is `drilled` only if a real server had the expected content."""
+
+    source: str
+    began: datetime
+    passed: bool | None
+    """None if nothing differs, but no server was asked."""
+    level: str
+    revision: int
+    keys: int
+    resources: Mapping[str, int]
+    server: str
+    phases: tuple[Phase, ...]
+    seconds: float
+    comparisons: tuple[ServerAnswer, ...]
+    notes: tuple[str, ...]
+    members: int = 1
+    encrypted_with: tuple[str, ...] = ()
+    """The names of the keys with which `backstay serve` has encrypted the values."""
+
+
+def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress) -> DrillReport:
+    """Test the restore of `options.source`. Raises the errors of restoring, and `ETCD_DOES_NOT_START`."""
+    began, watch = clock.now(), _Stopwatch(clock)
+    if options.members == 1:
+        return _drill(options, began, watch, disk, clock, progress)
+    try:
+        return _drill(options, began, watch, disk, clock, progress)
+    except BackstayError as problem:
+        if problem.kind not in _CHECKS:
+            raise
+        found = "different" if problem.kind is errors.TRAILER_MISMATCH else problem.why or problem.what
+        failed = ServerAnswer(_CHECKS[problem.kind], "as it was saved", found)
+        return DrillReport(
+            shown(options.source), began, False, "listed", 0, 0, {}, "", tuple(watch.phases), watch.total, (failed,), (),
+            options.members,
+        )  # fmt: skip
+
+
+_CHECKS = {
+    errors.TRAILER_MISMATCH: "SHA-256 of the file",
+    errors.SNAPSHOT_INVALID: "pages and records of the file",
+    errors.FORMAT_INVALID: "the format of the file",
+    errors.RESTORE_UNPROVEN: "the restored database",
+    errors.MEMBERS_DISAGREE: "the members compared with each other",
+}
+"""The checks before a server is started, by the error that each one raises."""
+
+
+def _drill(
+    options: DrillOptions, began: datetime, watch: _Stopwatch, disk: Disk, clock: Clock, progress: Progress
+) -> DrillReport:
+    with scratch_directory(options.scratch or scratch_place(), in_clear=True) as scratch:
+        data_dir = scratch / "data"
+        (plan, result, checksums), source_hash = _restore(options, data_dir, disk, progress, watch)
+        with watch.phase("count"):
+            resources = count_restored(data_dir)
+        comparisons: tuple[ServerAnswer, ...] = ()
+        notes: tuple[str, ...] = ()
+        recorded = _recorded(options.source, source_hash) if source_hash is not None else ()
+        if not all(answer.agrees for answer in recorded):
+            notes = ("no etcd was started, because the file differs from the backup that was saved",)
+        elif options.program is not None and options.members > 1:
+            comparisons, notes = _ask_several(options, scratch, result, resources, disk, clock, progress, watch)
+        elif options.program is not None:
+            progress.begin("asking a real etcd", None)
+            comparisons, notes = _ask(options, data_dir, scratch, result, resources, clock, watch)
+        else:
+            notes = (
+                "no etcd program was found on the PATH, among the processes, or in a trusted image (only root can read "
+                "images), so the restored file was verified (structure, records, HashKV), but not drilled",
+                f"to get an etcd, {HOW_TO_GET_ETCD}",
+            )
+    if plan.encrypted_with:
+        notes += (encryption_notice(plan.encrypted_with), "the drill did not test whether you still have the key file")
+    passed = all(answer.agrees for answer in (*recorded, *comparisons))
+    answered = any(comparison.answered is not None for comparison in comparisons)
+    if passed and answered and options.program is not None and options.state_directory is not None:
+        for checksum in checksums:
+            remember_drilled(options.state_directory, checksum, options.program, disk)
+        if options.members == 1:
+            remember_times(options.state_directory, _times(watch, result), disk)
+    return DrillReport(
+        source=shown(options.source),
+        began=began,
+        passed=passed and (answered or None),
+        level="drilled" if passed and answered else "rebuilt" if passed else "listed",
+        revision=plan.revision_after,
+        keys=sum(resources.values()),
+        resources=resources,
+        server=_server(options),
+        phases=tuple(watch.phases),
+        seconds=watch.total,
+        comparisons=(*recorded, *comparisons),
+        notes=notes,
+        members=options.members,
+        encrypted_with=plan.encrypted_with,
+    )
+
+
+def _times(watch: _Stopwatch, result: RestoreResult) -> DrillTimes:
+    seconds = {phase.name: phase.seconds for phase in watch.phases}
+    return DrillTimes(
+        size=result.database_size,
+        restore=seconds["restore"] + seconds["count"],
+        start=seconds["start"],
+        compare=seconds["compare"],
+    )
+
+
+def _recorded(source: Path, found: HashKV) -> tuple[ServerAnswer, ...]:
+    """Compare with the HashKV that `snapshot rotate` recorded beside the backup; empty without a record."""
+    try:
+        with source.with_name(record_name(source.name)).open("rb") as file:
+            saved = hash_when_saved(file.read(LONGEST_BYTES), source.name)
+    except OSError:
+        return ()
+    if saved is None:
+        return ()
+    predicted, answered = (f"{value} at revision {at}" for value, at in (saved, (found.hash, found.revision)))
+    return (ServerAnswer("HashKV of the file, compared with its .json", predicted, answered),)
+
+
+def _server(options: DrillOptions) -> str:
+    if options.program is None:
+        return ""
+    return f"etcd {options.program.version}" + (f" with {options.members} members" if options.members > 1 else "")
+
+
+def _restore(
+    options: DrillOptions, data_dir: Path, disk: Disk, progress: Progress, watch: _Stopwatch
+) -> tuple[Restored, HashKV | None]:
+    cluster = snapshot_restore.new_cluster()
+    targets = (Target(MEMBER_NAME, data_dir),)
+    if options.restore is not None:
+        watch.add("check", 0.0)  # the records are checked while they are restored
+        with watch.phase("restore"):
+            return options.restore(targets[0]), None
+    with snapshot_restore.open_source(
+        options.source, skip_hash_check=options.skip_hash_check, unpacking=options.unpacking
+    ) as store:
+        with watch.phase("check"):
+            facts = snapshot_restore.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
+            held = hash_kv_of(store, Revision(0)) if options.members > 1 else None
+        plan = snapshot_restore.make_plan(facts, Changes(), cluster, targets)
+        with watch.phase("restore"):
+            result = snapshot_restore.restore(store, plan, cluster, targets, disk=disk, progress=progress)
+            return Restored(plan, result, (facts.sha256,)), held
+
+
+def _ask(
+    options: DrillOptions,
+    data_dir: Path,
+    scratch: Path,
+    result: RestoreResult,
+    resources: Mapping[str, int],
+    clock: Clock,
+    watch: _Stopwatch,
+) -> tuple[tuple[ServerAnswer, ...], tuple[str, ...]]:
+    """Start the server and compare its content. If it requires a user, the result has a note instead."""
+    assert options.program is not None
+    with quarantined(options.program, data_dir, scratch / "etcd.log", clock, name=MEMBER_NAME) as etcd:
+        watch.add("start", etcd.seconds_to_ready)
+        reached = _with_user(etcd.options, options)
+        try:
+            with watch.phase("compare"), Client(reached, clock=clock) as client:
+                answered = ask(client, result, resources)
+        except (errors.PermissionDenied, errors.AuthenticationFailed) as problem:
+            return unasked(result, resources), (
+                f"the server requires a user ({problem.why or problem.what}): specify --user to compare its content",
+            )
+    hash_kv, keys, *by_resource = answered
+    return (hash_kv, keys, *(answer for answer in by_resource if not answer.agrees)), ()
+
+
+def _ask_several(
+    options: DrillOptions,
+    scratch: Path,
+    result: RestoreResult,
+    resources: Mapping[str, int],
+    disk: Disk,
+    clock: Clock,
+    progress: Progress,
+    watch: _Stopwatch,
+) -> tuple[tuple[ServerAnswer, ...], tuple[str, ...]]:
+    """Let the other members join, and compare the content of each."""
+    from backstay.cluster.local.rehearsal import rehearsed  # slow to import, and `status` does not need it
+
+    assert options.program is not None
+    begun = clock.monotonic()
+    answers: list[ServerAnswer] = []
+    with rehearsed(
+        options.program, scratch / "data", scratch / "cluster", options.members,
+        user=options.user, password=options.password, disk=disk, clock=clock, progress=progress,
+    ) as cluster:  # fmt: skip
+        watch.add("join", clock.monotonic() - begun)
+        with watch.phase("compare"):
+            for member in cluster.members:
+                progress.begin(f"asking {member.name}", None)
+                reached = cluster.options(member, user=options.user, password=options.password)
+                with Client(reached, clock=clock) as client:
+                    hash_kv, keys, *by_resource = ask(client, result, resources)
+                differing = [answer for answer in by_resource if not answer.agrees]
+                answers += [
+                    replace(answer, what=f"{answer.what}, member {member.number}")
+                    for answer in (hash_kv, keys, *differing)
+                ]
+    return tuple(answers), ()
+
+
+def _with_user(reached: ConnectionOptions, options: DrillOptions) -> ConnectionOptions:
+    if not options.user:
+        return reached
+    return replace(reached, credentials=replace(reached.credentials, user=options.user, password=options.password))
+
+
+class _Stopwatch:
+    """Measures how many seconds each phase takes."""
+
+    def __init__(self, clock: Clock) -> None:
+        self.phases: list[Phase] = []
+        self._clock = clock
+        self._begun = clock.monotonic()
+
+    @property
+    def total(self) -> float:
+        return round(self._clock.monotonic() - self._begun, 3)
+
+    def add(self, name: str, seconds: float) -> None:
+        self.phases.append(Phase(name, round(seconds, 3)))
+
+    def phase(self, name: str) -> _RunningPhase:
+        return _RunningPhase(self, name, self._clock)
+
+
+class _RunningPhase:
+    """A phase that ends with its block, even if the block raises."""
+
+    def __init__(self, watch: _Stopwatch, name: str, clock: Clock) -> None:
+        self._watch, self._name, self._clock = watch, name, clock
+
+    def __enter__(self) -> None:
+        self._begun = self._clock.monotonic()
+
+    def __exit__(self, *_: object) -> None:
+        self._watch.add(self._name, self._clock.monotonic() - self._begun)

@@ -1,0 +1,89 @@
+"""Verifies a point up to `drilled`: restores the point, starts a real etcd on the data, and checks the answers of etcd.
+
+Called by `backstay verify --level drilled`. The point is restored straight into the data directory of the drill (`drill`).
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from backstay.backups.restore.drill import DrillOptions, DrillReport, Restored, drill
+from backstay.backups.restore.restore import DataDirOptions, plan_restore, restore
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.durable import Disk
+from backstay.errors import BackstayError, findings
+from backstay.errors.findings import Finding, Severity
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Entropy
+from backstay.runtime.clock import Clock
+from backstay.snapshot.restore import Target, new_cluster
+from backstay.telemetry import Progress
+
+POINT_NOT_DRILLED = findings.declare(
+    "point-not-drilled",
+    Severity.ERROR,
+    "A drill with a real etcd failed: etcd did not start, or its data differs from the backup.",
+    "use another backup for a restore; keep the failed one, and report the problem to the developers of backstay",
+)
+DRILL_INCOMPLETE = findings.declare(
+    "drill-incomplete",
+    Severity.WARNING,
+    "The drill is incomplete: backstay restored the backup, but could not check that a real etcd serves its data. "
+    "Either no etcd program was found, or the backed-up etcd has authentication enabled.",
+    "specify the etcd program with --etcd FILE; if authentication is enabled, add --user NAME:PASSWORD",
+)
+
+
+def drill_point(
+    point: PointReader,
+    program: EtcdProgram | None,
+    *,
+    scratch: Path,
+    user: str,
+    password: str,
+    disk: Disk,
+    clock: Clock,
+    entropy: Entropy,
+    progress: Progress,
+    members: int = 1,
+    state_directory: Path | None = None,
+) -> DrillReport:
+    """Restore `point` and drill it, as a cluster of `members`. Raises the errors of restoring and of starting etcd."""
+
+    def restore_into(target: Target) -> Restored:
+        plan = plan_restore(point, target.directory, directory=DataDirOptions(cluster=new_cluster(), targets=(target,)))
+        restored = restore(point, plan, disk=disk, clock=clock, entropy=entropy, progress=progress)
+        assert restored.directory_plan is not None and restored.directory is not None
+        checksums = (restored.sha256, restored.rebuilt.file.pages_sha256)
+        return Restored(restored.directory_plan, restored.directory, checksums)
+
+    options = DrillOptions(
+        source=Path(point.manifest.id),
+        program=program,
+        scratch=scratch,
+        user=user,
+        password=password,
+        members=members,
+        state_directory=state_directory,
+        restore=restore_into,
+    )
+    return drill(options, disk=disk, clock=clock, progress=progress)
+
+
+def finding_of(report: DrillReport, subject: str) -> Finding | None:
+    """The finding that explains why a point was not `drilled`; None if it was."""
+    if report.passed is False:
+        differing = "; ".join(
+            f"{comparison.what}: {comparison.answered}, not {comparison.predicted}"
+            for comparison in report.comparisons
+            if not comparison.agrees
+        )
+        return POINT_NOT_DRILLED.at(subject, differing)
+    if report.level != "drilled":
+        return DRILL_INCOMPLETE.at(subject, "; ".join(report.notes) or "no etcd was started")
+    return None
+
+
+def failed(problem: BackstayError, subject: str) -> Finding:
+    """The finding for a drill that ended with an error."""
+    return POINT_NOT_DRILLED.at(subject, str(problem))

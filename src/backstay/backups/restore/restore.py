@@ -1,0 +1,239 @@
+"""Restores a point to a snapshot file or to data directories.
+
+Called by `backstay restore`. The file gets its name only after it was written and read back. It ends with the SHA-256 that
+`etcdutl snapshot restore` and `backstay snapshot restore` require. Data directories are made by the same code as those of any
+snapshot; the rebuilt file becomes their database.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import field, replace
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.restore.rebuild import Rebuilt, rebuilt_into
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.durable import Disk, DurableFile, durable_file, require_room, temporary_file, translated
+from backstay.formats.hashkv import CURRENT_RULE
+from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.points.native_records import spilled_bytes
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Entropy
+from backstay.runtime import native
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.canonical import ReadBack
+from backstay.snapshot.inspect import Trailer, inspect
+from backstay.snapshot.opened import OpenedStore, open_file
+from backstay.snapshot.opened.open import open_nameless
+from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, Target
+from backstay.snapshot.version_gaps import compact_revision_without_gaps, describe_closed_gaps, write_without_gaps
+from backstay.telemetry import Progress
+from backstay.text.values import Revision
+
+FILE_MODE = 0o600
+
+
+@dataclass(frozen=True, slots=True)
+class DataDirOptions:
+    """Restore data directories instead of a file: the cluster, the targets and the changes. All targets are below `parent`."""
+
+    cluster: NewCluster
+    targets: tuple[Target, ...]
+    changes: Changes = field(default_factory=Changes)
+    parent: Path | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class PointPlan:
+    """The sources, targets and sizes of a restore.
+
+    `revision` is the revision of the point, an older revision of its history, or a newer revision from the archive.
+    """
+
+    manifest: Manifest
+    facts: PointFacts
+    revision: int
+    target: Path
+    directory: DataDirOptions | None
+    read_objects: int
+    read_bytes: int
+    written_bytes: int
+
+    @property
+    def is_of_history(self) -> bool:
+        """Whether another revision than the point's own is restored."""
+        return self.revision != self.facts.revision
+
+    @property
+    def is_archived(self) -> bool:
+        """Whether the revision is newer than the point, so that the archive has it."""
+        return self.revision > self.facts.revision
+
+
+@dataclass(frozen=True, slots=True)
+class RestoredPoint:
+    """The proven result. `directory` is the result of `snapshot restore` if data directories were requested."""
+
+    plan: PointPlan
+    rebuilt: Rebuilt
+    sha256: str
+    seconds: float
+    compact_revision: int
+    """That of the restored records; above that of the backup for a moment of the archive."""
+    directory_plan: RestorePlan | None = None
+    directory: snapshot_restore.RestoreResult | None = None
+    closed_gaps: str = ""
+    """For a file: the sentence of `describe_closed_gaps`, if the backup has version gaps."""
+
+
+def is_directory_target(text: str) -> bool:
+    """Whether `--to` names a data directory: it ends with a slash, or is a directory."""
+    return text.endswith("/") or Path(text).is_dir()
+
+
+def plan_restore(
+    point: PointReader, target: Path, *, directory: DataDirOptions | None = None, revision: int | None = None
+) -> PointPlan:
+    """The plan. Raises `TARGET_EXISTS`, and `POINT_NOT_FOUND` for a revision that the point does not hold."""
+    manifest, facts = point.manifest, point.facts
+    at = facts.revision if revision is None else revision
+    point.require_revision(at)
+    if directory is not None:
+        snapshot_restore.refuse_occupied_targets(directory.targets, directory.parent)
+    elif target.exists() or target.is_symlink():
+        raise errors.TARGET_EXISTS.error(f"`{target}` exists", where=str(target))
+    read = [run for run in manifest.runs if run.kind is not ObjectClass.COMPANIONS]
+    return PointPlan(manifest, facts, at, target, directory, len(read), sum(run.size for run in read), facts.file.size)
+
+
+def restore(
+    point: PointReader, plan: PointPlan, *, disk: Disk, clock: Clock, entropy: Entropy, progress: Progress
+) -> RestoredPoint:
+    """Carry out `plan`. Raises the errors of reading and writing, and `POINT_UNPROVEN`; after an error nothing is left behind.
+
+    Raises `TARGET_FULL` before anything is read if the disk has too little free space.
+    """
+    began = clock.monotonic()
+    point = point.to_restore(plan.revision)
+    compact = point.facts.compact_revision
+    _require_room(plan, 0 if native.absent else spilled_bytes(point))
+    if plan.directory is None:
+        rebuilt, sha256, gap = _write(point, plan, disk=disk, entropy=entropy, progress=progress)
+        if gap:
+            rebuilt, sha256 = _close_gaps(plan.target, rebuilt, gap, disk)
+        return RestoredPoint(
+            plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact_revision_without_gaps(Revision(compact), gap),
+            closed_gaps=describe_closed_gaps(Revision(compact), gap) if gap else "",
+        )  # fmt: skip
+    options = plan.directory
+    with _opened_unproven(point, plan, disk=disk, entropy=entropy, progress=progress) as unproven:
+        store, read_back = unproven.store, unproven.read_back
+        facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress, digest=read_back)
+        facts = replace(facts, trailer=Trailer.RIGHT)  # the file has no trailer: the backup has its SHA-256
+        directory_plan = snapshot_restore.make_plan(facts, options.changes, options.cluster, options.targets)
+        result = snapshot_restore.restore(
+            store, directory_plan, options.cluster, options.targets,
+            disk=disk, progress=progress, parent=options.parent, digest=read_back, spare=unproven.file,
+        )  # fmt: skip
+        sha256 = read_back.sha256()
+    seconds = clock.monotonic() - began
+    return RestoredPoint(plan, unproven.rebuilt, sha256.hex(), seconds, compact, directory_plan, result)
+
+
+class _Unproven(NamedTuple):
+    """A rebuilt point whose file is still being read back. Publish nothing of it before `read_back` has proven it."""
+
+    file: DurableFile
+    store: OpenedStore
+    rebuilt: Rebuilt
+    read_back: ReadBack
+
+
+@contextmanager
+def _opened_unproven(
+    point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
+) -> Iterator[_Unproven]:
+    """Rebuild the point into a temporary file on the file system of the target."""
+    place = _place(plan)
+    with temporary_file(disk, place, FILE_MODE) as file, ExitStack() as stack:
+        with translated(place):
+            rebuilt, snapshot = stack.enter_context(
+                rebuilt_into(file, point, spill=place, entropy=entropy, progress=progress, revision=plan.revision)
+            )
+            read_back = snapshot.complete(rebuilt.file, place, is_scratch=True)
+        with read_back:
+            try:
+                with open_nameless(file.descriptor) as store:
+                    yield _Unproven(file, store, rebuilt, read_back)
+            except errors.FormatError:
+                read_back.require()  # a file that differs from the backup explains all other damage
+                raise
+
+
+def _place(plan: PointPlan) -> Path:
+    """The directory for temporary files. It is inside a volume, and not beside it: the disk with the mount point may be small."""
+    if plan.directory is None:
+        return plan.target.absolute().parent
+    path = plan.directory.parent or plan.target
+    return path if snapshot_restore.is_volume(path) else path.absolute().parent
+
+
+def _require_room(plan: PointPlan, spilled: int) -> None:
+    """Raise `TARGET_FULL` if the disk has too little free space for the target and the temporary files beside it.
+
+    Records are sorted in a temporary file of `spilled` bytes, which is gone before further members get their copies.
+    """
+    if plan.is_of_history:
+        return
+    size, options = plan.written_bytes, plan.directory
+    further = 0 if options is None else len(options.targets) - 1
+    require_room(
+        _place(plan),
+        size + max(spilled, size * further),
+        f"the restored backup {plan.manifest.id}",
+        largest_file_bytes=size,
+    )
+
+
+def _write(
+    point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
+) -> tuple[Rebuilt, bytes, int]:
+    """Write the file, read every byte back, and then give it its name. Also returns its SHA-256 and its last version gap."""
+    target = plan.target
+    with (
+        durable_file(disk, target, mode=FILE_MODE) as durable,
+        rebuilt_into(
+            durable, point, spill=target.parent, entropy=entropy, progress=progress, revision=plan.revision
+        ) as (rebuilt, file),
+    ):
+        with file.complete(rebuilt.file, target, is_scratch=False) as read_back:
+            try:
+                gap = _last_version_gap(durable) if point.facts.compact_revision > 1 else 0
+            finally:
+                sha256 = read_back.sha256()  # a file that differs from the backup explains all other damage
+        durable.write([sha256])
+        return rebuilt, sha256, gap
+
+
+def _last_version_gap(file: DurableFile) -> int:
+    with open_nameless(file.descriptor) as store:
+        return inspect(store, with_trailer=False, with_hash=False).records.last_version_gap
+
+
+def _close_gaps(target: Path, rebuilt: Rebuilt, gap: int, disk: Disk) -> tuple[Rebuilt, bytes]:
+    """Replace the restored file by one without version gaps. The backup has them if its etcd had already miscounted."""
+    try:
+        with open_file(target) as store, durable_file(disk, target, mode=FILE_MODE, replaces=True) as file:
+            built, sha256 = write_without_gaps(store, gap, file, target)
+        with open_file(target) as store:
+            found = inspect(store, with_trailer=False, with_hash_kv=CURRENT_RULE)
+    except BaseException:
+        target.unlink(missing_ok=True)
+        raise
+    assert found.hash_kv is not None  # it is None only for a damaged file
+    return replace(rebuilt, file=built, hash_kv=found.hash_kv.hash, records=found.records.record_count), sha256

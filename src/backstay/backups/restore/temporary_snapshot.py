@@ -1,0 +1,45 @@
+"""Rebuilds a point into a file without a name, so that other code can read it like any other store.
+
+The file never has a name while it has content, so the kernel deletes it when the process ends, even after a crash. On a disk, the
+freed blocks contain unencrypted values until they are overwritten; in a `tmpfs` nothing reaches a disk, unless the machine swaps.
+This takes as much memory as a restore; the store is never in memory as a whole.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from pathlib import Path
+
+from backstay.backups.restore.rebuild import Rebuilt, rebuilt_into
+from backstay.durable import DurableFile, Held, LocalDisk, translated
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Entropy
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened.open import open_nameless
+from backstay.telemetry import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class PrivateStore:
+    """The store, which the caller closes, and the proven facts. `sha256` belongs to the file that `snapshot save` would write."""
+
+    store: OpenedStore
+    rebuilt: Rebuilt
+    sha256: bytes
+
+
+def open_private(
+    point: PointReader, directory: Path, *, entropy: Entropy, progress: Progress, revision: int | None = None
+) -> PrivateStore:
+    """Open the store of `point`, or of a revision of its history, with the same proofs as a restore.
+
+    Raises the errors of reading, `POINT_UNPROVEN`, `TARGET_FULL`, `TARGET_UNWRITABLE`.
+    """
+    with translated(directory), tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as nameless:
+        file = DurableFile(LocalDisk(), Held(directory, nameless.fileno()))
+        with rebuilt_into(
+            file, point, spill=directory, entropy=entropy, progress=progress, revision=revision, is_scratch=True
+        ) as (rebuilt, snapshot):
+            sha256 = snapshot.finish(rebuilt.file, directory, is_scratch=True)
+        return PrivateStore(open_nameless(nameless.fileno()), rebuilt, sha256)

@@ -1,0 +1,196 @@
+"""Verifies the points of a repository up to a level (`verify_levels`). If there is an etcd, it also drills the points that pass."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeAlias
+
+from backstay import __version__, errors
+from backstay.backups.restore.verify_levels import OBJECTS_UNUSED, POINT_UNAUTHENTIC, PointVerification, PointVerifier
+from backstay.blobs.wrappers.download import DownloadingStore
+from backstay.crypto.signatures import SigningKey
+from backstay.durable import scratch_directory
+from backstay.errors.findings import Finding, Severity
+from backstay.repository import object_names
+from backstay.repository.archive.index import is_log
+from backstay.repository.lineage.catalogue import DAMAGE, Catalogue
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.notes.verification_results import Fact, PointFact, put_fact, rank
+from backstay.repository.points.reader import PointReader
+from backstay.repository.record.entries import OK, Entry, Kind
+from backstay.repository.record.events import record
+from backstay.repository.repository import Entropy, Repository
+from backstay.repository.retention.pins import pinned
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.verify import Level
+from backstay.telemetry import Progress
+
+if TYPE_CHECKING:  # starting an etcd takes many modules, which only a drill needs
+    from backstay.backups.restore.drill import DrillReport
+
+_ROOM_FOR_DOWNLOAD = 10
+"""The download may take a tenth of the free space: the restored database needs more."""
+
+Drill: TypeAlias = "Callable[[PointReader], DrillReport]"
+
+
+@dataclass(frozen=True, slots=True)
+class RepositoryVerification:
+    """The verified points, and the findings about the repository as a whole."""
+
+    points: tuple[PointVerification, ...]
+    findings: tuple[Finding, ...]
+
+    @property
+    def all_findings(self) -> tuple[Finding, ...]:
+        """The findings about the repository, then the findings about the points, without duplicates."""
+        return tuple(dict.fromkeys([*self.findings, *(finding for point in self.points for finding in point.findings)]))
+
+
+def verify(
+    repository: Repository,
+    catalogue: Catalogue,
+    points: Sequence[Manifest],
+    level: Level,
+    *,
+    spill: Path,
+    entropy: Entropy,
+    progress: Progress,
+    drill: Drill | None = None,
+    clock: Clock | None = None,
+) -> RepositoryVerification:
+    """Verify `points` up to `level`, and drill those that pass if `drill` is given.
+
+    With a `clock`, each point is timed, and pinned while it is rebuilt. A point that a sweep has deleted since it was chosen is
+    left out. Raises the errors of the storage.
+    """
+    verifier = PointVerifier(repository, spill, entropy, progress)
+    listed = verifier.listed
+    found = [POINT_UNAUTHENTIC.at(problem.where or problem.what, str(problem)) for problem in catalogue.damage]
+    unused = [
+        name for name in listed if object_names.is_run(name) and name not in catalogue.named_runs and not is_log(name)
+    ]
+    if unused and not catalogue.damage:
+        total = sum(listed[name] for name in unused)
+        found.append(
+            OBJECTS_UNUSED.at(
+                "repository", f"number of unused files: {len(unused)}; size of these files: {total} bytes"
+            )
+        )
+    verified = []
+    for point in points:
+        with contextlib.ExitStack() as stack:
+            if clock is not None and level >= Level.REBUILT:
+                try:
+                    stack.enter_context(pinned(repository, point, clock=clock, entropy=entropy))
+                except errors.PointNotFound:
+                    continue
+            if level >= Level.COHERENT:
+                stack.enter_context(_downloaded_once(repository, as_stored(point, verifier.listed), spill))
+            began = clock.monotonic() if clock is not None else 0.0
+            if drill is not None and level >= Level.REBUILT:
+                outcome = _drilled(repository, verifier, point, drill)
+            else:
+                outcome = verifier.verify(point, level)
+            if outcome is None:
+                continue
+            seconds = clock.monotonic() - began if clock is not None else None
+            verified.append(replace(outcome, seconds=seconds))
+    return RepositoryVerification(tuple(verified), tuple(found))
+
+
+@contextlib.contextmanager
+def _downloaded_once(repository: Repository, point: Manifest, spill: Path) -> Iterator[None]:
+    """Each level reads all runs of a point again. In this block, a remote storage sends them once, if `spill` has room."""
+    remote = repository.store
+    if remote.features().reads_at_once == 1:
+        yield
+        return
+    with scratch_directory(spill, in_clear=not repository.is_sealed) as directory:
+        if shutil.disk_usage(directory).free > _ROOM_FOR_DOWNLOAD * point.stored_bytes:
+            repository.store = DownloadingStore(remote, directory, [run.name for run in point.runs])
+        try:
+            yield
+        finally:
+            repository.store = remote
+
+
+def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact:
+    """The record of a verification. It contains how long each rebuild took, so that `restore --plan` can estimate a restore."""
+    servers = sorted({point.server for point in verified.points if point.server})
+    return Fact(
+        now,
+        ", ".join([f"backstay {__version__}", *servers]),
+        tuple(
+            PointFact(
+                point.manifest.lineage, point.manifest.sequence, point.level, point.tried(level), point.milliseconds
+            )
+            for point in verified.points
+        ),
+    )
+
+
+def store_verification(
+    repository: Repository,
+    verified: RepositoryVerification,
+    now: datetime,
+    level: str,
+    key: SigningKey,
+    entropy: Entropy,
+) -> Fact:
+    """Store the result of a verification up to `level`, and add its drills to the record. Raises the errors of the storage."""
+    fact = fact_of(verified, now, level)
+    put_fact(repository, fact, key, entropy)
+    drills: dict[str, list[Entry]] = {}
+    for point in verified.points:
+        if rank(point.tried(level)) >= rank(str(Level.REBUILT)):
+            failure = next((finding.code for finding in point.findings if finding.severity is Severity.ERROR), None)
+            entry = Entry(
+                kind=Kind.DRILL,
+                time=now,
+                result=failure or OK,
+                subject=point.manifest.id,
+                milliseconds=point.milliseconds,
+                level=point.level,
+            )
+            drills.setdefault(point.manifest.cluster, []).append(entry)
+    for cluster, entries in drills.items():
+        record(repository, cluster, entries, key)
+    return fact
+
+
+def _drilled(
+    repository: Repository, verifier: PointVerifier, point: Manifest, drill: Drill
+) -> PointVerification | None:
+    """The restore of a drill proves the level `rebuilt`. That level is checked alone only to explain a failure."""
+    from backstay.backups.restore.drill_backup import failed, finding_of
+
+    verified = verifier.verify(point, Level.COHERENT)
+    if verified is None or verified.findings:
+        return verified and replace(verified, wanted=Level.REBUILT)
+    try:
+        report = drill(PointReader(repository, verified.manifest, verifier.listed))
+    except (
+        errors.EtcdDoesNotStart,
+        errors.PointUnproven,
+        errors.SourceUnsound,
+        errors.FormatInvalid,
+        *DAMAGE,
+    ) as problem:
+        found: Finding | None = failed(problem, verified.manifest.where)
+        server = ""
+    else:
+        found = finding_of(report, verified.manifest.where)
+        server = report.server
+    if found is None or found.severity is not Severity.ERROR:
+        verified = replace(verified, reached=Level.REBUILT, wanted=Level.REBUILT)
+    elif (verified := verifier.verify(point, Level.REBUILT)) is None or verified.findings:
+        return verified
+    return replace(verified, findings=() if found is None else (found,), server=server)

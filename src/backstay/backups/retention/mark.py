@@ -1,0 +1,241 @@
+"""Applies a retention plan: signed commits mark the points to delete, and drop the history of other points.
+
+Nothing is deleted yet, and `undelete` can undo both changes. The user gives `retention apply` the hash of a plan, so that only a
+plan that a person has read is applied. A scheduled run applies the plan that it has just made. A plan is refused if other
+maintenance was committed after the plan was made. New backups do not matter.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from backstay import errors
+from backstay.backups.retention.plan import Plan, policy_text
+from backstay.backups.retention.policy_check import marked_points, stored_runs
+from backstay.crypto.signatures import SigningKey
+from backstay.errors.suggest import advice
+from backstay.policy.retention.points import Point
+from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.lineage.commit import OvertakenError, commit
+from backstay.repository.lineage.maintenance_changes import LONGEST_REASON, Change, Expiry, Fade, Recall, kind_of
+from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, SlotReference
+from backstay.repository.lineage.point_states import has_history
+from backstay.repository.repository import Repository
+from backstay.repository.retention.maintenance_lock import maintaining
+from backstay.repository.retention.reserved_space import with_room
+from backstay.runtime.clock import Clock, SystemClock
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class MarkResult:
+    """The ids of the `points` that were marked or recalled, the new commits, and the ids of points that lost their history."""
+
+    points: tuple[str, ...]
+    manifests: tuple[Manifest, ...]
+    faded: tuple[str, ...] = ()
+
+
+def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime) -> MarkResult:
+    """Commit the changes of `plan`: one commit marks the points to delete, another names the points that lose their history.
+
+    Needs no identity. Raises `RETENTION_REFUSED` if guards refuse the plan, `RETENTION_CHANGED` if other maintenance was committed
+    after the plan was made, `SIGNING_KEY_INVALID`, `COMMIT_LOST`.
+    """
+    if plan.refused:
+        raise errors.RETENTION_REFUSED.error(
+            "the retention plan was refused, so no backup was marked for deletion",
+            where=repository.store.location,
+            why="these safety checks failed: " + ", ".join(guard.value for guard in plan.refused),
+            next_step=advice(
+                "read the plan with `backstay retention plan REPO`; if the plan is correct, repeat the command with "
+            )
+            + " ".join(f"--allow {guard.value}" for guard in plan.refused),
+        )
+    require_maintainer(repository, key)
+    reason = policy_text(plan.policy)[:LONGEST_REASON]
+    remove = plan.decision.drop
+    remove_history_of = plan.remove_history_of
+    commits: list[Manifest] = []
+    for lineage in sorted({point.lineage for point in (*remove, *remove_history_of)}):
+        changes: list[tuple[Change, str]] = []
+        if points := [point for point in remove if point.lineage == lineage]:
+            window = int(plan.policy.window.total_seconds())
+            changes.append(
+                (Expiry(points=_numbers(points), plan=plan.hash, reason=reason, window=window), points[0].cluster)
+            )
+        if points := [point for point in remove_history_of if point.lineage == lineage]:
+            window = int(plan.policy.all_within.total_seconds())
+            changes.append(
+                (Fade(points=_numbers(points), plan=plan.hash, reason=reason, window=window), points[0].cluster)
+            )
+        commits += _commit_changes(repository, changes, key, lineage=lineage, since=plan.heads[lineage], now=now)
+    _log.info(
+        "marked %d backups, and the history of %d, by the policy: %s", len(remove), len(remove_history_of), reason
+    )
+    return MarkResult(
+        points=tuple(point.id for point in remove),
+        manifests=tuple(commits),
+        faded=tuple(point.id for point in remove_history_of),
+    )
+
+
+def undelete(
+    repository: Repository,
+    catalogue: Catalogue,
+    points: Sequence[Manifest],
+    reason: str,
+    key: SigningKey,
+    *,
+    now: datetime,
+    clock: Clock | None = None,
+) -> MarkResult:
+    """Recall `points` that are marked, or that a sweep has named but not deleted.
+
+    Their history comes back too if it is still stored. Raises `POINT_NOT_EXPIRED` for a point that cannot be recalled, `LEASE_HELD`
+    if a running sweep might delete one of the points, and the errors of `apply`.
+    """
+    require_maintainer(repository, key)
+    declared = {manifest.id for lineage in catalogue.lineages for manifest in lineage.states.swept}
+    declared |= {f"{lineage.id}-{number}" for lineage in catalogue.lineages for number in lineage.states.history_swept}
+    with contextlib.ExitStack() as stack:
+        if not declared.isdisjoint(manifest.id for manifest in points):
+            stack.enter_context(maintaining(repository.store, clock or SystemClock()))
+        sizes = stored_runs(repository)
+        recallable_ids = {manifest.id for manifest in recallable(catalogue, sizes)}
+        for point in points:
+            if point.id not in recallable_ids:
+                raise errors.POINT_NOT_EXPIRED.error(
+                    f"the backup {point.id} is not marked for deletion, so there is no deletion to undo",
+                    where=repository.store.location,
+                )
+        reason = reason[:LONGEST_REASON]
+        commits: list[Manifest] = []
+        for lineage in catalogue.lineages:
+            recall = [point for point in points if point.lineage == lineage.id]
+            if not recall:
+                continue
+            cluster = recall[0].cluster
+            originals = {manifest.sequence: manifest for manifest in lineage.manifests}
+            changes: list[tuple[Change, str]] = [(Recall(points=_numbers(recall), reason=reason), cluster)]
+            if state_only := [point for point in recall if not has_history(originals[point.sequence], sizes)]:
+                changes.append((Fade(points=_numbers(state_only), plan="", reason=reason, window=0), cluster))
+            commits += _commit_changes(repository, changes, key, lineage=lineage.id, since=lineage.last, now=now)
+    _log.info("undeleted %d backups: %s", len(points), reason)
+    return MarkResult(points=tuple(point.id for point in points), manifests=tuple(commits))
+
+
+def _numbers(points: Iterable[Point | Manifest]) -> tuple[int, ...]:
+    return tuple(sorted(point.sequence for point in points))
+
+
+def _commit_changes(
+    repository: Repository,
+    changes: Iterable[tuple[Change, str]],
+    key: SigningKey,
+    *,
+    lineage: str,
+    since: int,
+    now: datetime,
+) -> list[Manifest]:
+    """Commit each change for its cluster, one after the other."""
+    commits = []
+    for change, cluster in changes:
+        manifest = commit_change(repository, change, key, lineage=lineage, cluster=cluster, since=since, now=now)
+        commits.append(manifest)
+        since = manifest.sequence
+    return commits
+
+
+def recallable(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
+    """The points that `undelete` accepts: `marked_points`, and points whose history was dropped but is still stored.
+
+    `sizes` has the size of each stored run.
+    """
+    originals = {manifest.id: manifest for lineage in catalogue.lineages for manifest in lineage.manifests}
+    state_only = (
+        point for point in catalogue.points if point.is_state_only and has_history(originals[point.id], sizes)
+    )
+    return (*marked_points(catalogue, sizes), *state_only)
+
+
+def commit_change(
+    repository: Repository,
+    change: Change,
+    key: SigningKey,
+    *,
+    lineage: str,
+    cluster: str,
+    since: int,
+    now: datetime,
+    runs: tuple[RunReference, ...] = (),
+    slots: tuple[SlotReference, ...] = (),
+    only_after_backups: bool = True,
+) -> Manifest:
+    """Commit a change to a lineage.
+
+    `since` is the number of the last manifest that the caller has read. Raises `RETENTION_CHANGED` if a later manifest is not a
+    backup. Without `only_after_backups`, a later backup raises `RETENTION_CHANGED` too.
+    """
+
+    def refuse_concurrent(manifest: Manifest) -> None:
+        if manifest.kind != BACKUP or not only_after_backups:
+            raise OvertakenError(f"another command stored `{manifest.where}` (type: {manifest.kind}) at the same time")
+
+    draft = Manifest(
+        lineage=lineage,
+        sequence=0,
+        previous="",
+        parent=None,
+        kind=kind_of(change),
+        cluster=cluster,
+        time=now,
+        trust=repository.trust.number,
+        runs=runs,
+        slots=slots,
+        sealed=b"",
+        change=change,
+    )
+    try:
+        return with_room(
+            repository.store, lambda: commit(repository, draft, key, since=since, meanwhile=refuse_concurrent)
+        )
+    except OvertakenError as problem:
+        raise errors.RETENTION_CHANGED.error(
+            "another command changed the repository at the same time, so this command has stopped",
+            where=repository.store.location,
+            why=str(problem),
+            next_step=advice(
+                "run the same command again; for `retention apply`, first get the hash of the new plan from "
+                "`backstay retention plan REPO`"
+            ),
+        ) from problem
+
+
+def require_maintainer(repository: Repository, key: SigningKey) -> None:
+    """Raise `SIGNING_KEY_INVALID` unless the repository accepts maintenance that is signed with `key`."""
+    writer = repository.trust.writer(key.public)
+    if writer is None or writer.revoked is not None:
+        raise errors.SIGNING_KEY_INVALID.error(
+            "the repository does not trust the signing key of this host, so this host cannot change backups",
+            where=repository.store.location,
+            why=f"the key {key.public} is not among the valid keys of the repository",
+        )
+    if not writer.maintains:
+        maintainers = ", ".join(
+            trusted_writer.label for trusted_writer in repository.trust.writers if trusted_writer.maintains
+        )
+        raise errors.SIGNING_KEY_INVALID.error(
+            f"the key of {writer.label} may add backups, but not delete them or mark them for deletion",
+            where=repository.store.location,
+            why=f"only these hosts, the maintainers, may do that: {maintainers}",
+            next_step=advice(
+                "run the command on the host of a maintainer, or make this host a maintainer: `backstay "
+                "admit REPO --maintainer --root-key KIT`"
+            ),
+        )

@@ -1,0 +1,118 @@
+"""Finds small objects that are no longer needed: slots of old epochs, facts, proofs and tags.
+
+    slots     all slots of an old epoch, if no remaining manifest or run needs its key
+    facts     facts older than 30 days, except the newest fact for each result about an existing point
+    proofs    proofs older than 30 days, except the newest complete proof for each recipient
+    tags      tags older than 30 days, if none of their points exists
+
+All slots of an epoch stay as long as a manifest names one of them, because slots change with the recipients. Each run has
+its epoch in its own header. Unreadable objects stay.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+
+from backstay import errors
+from backstay.backups.retention.reachability import LineagePlan
+from backstay.blobs.interface import Blob
+from backstay.crypto.object_encryption import HEADER_SIZE, EpochId, decode_header
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.notes import recipient_proofs as proof_documents
+from backstay.repository.notes import tags as tag_documents
+from backstay.repository.notes import verification_results as fact_documents
+from backstay.repository.repository import Repository
+
+DOCUMENT_AGE = timedelta(days=30)
+EPOCH_AGE = timedelta(days=30)
+"""No running backup uses the key of an older epoch."""
+
+
+def find_leftovers(
+    repository: Repository,
+    catalogue: Catalogue,
+    plans: Sequence[LineagePlan],
+    stored: Mapping[str, Blob],
+    now: datetime,
+) -> tuple[str, ...]:
+    """The names of the objects that are useless after `plans`."""
+    remove_points = {point.id for plan in plans for point in plan.undeclared_points}
+    keep_points = {point.id for point in (*catalogue.points, *catalogue.expired)} - remove_points
+    return (
+        *_unused_slots(repository, catalogue, plans, stored, now),
+        *_outdated_facts(repository, keep_points, now),
+        *_outdated_proofs(repository, now),
+        *_outdated_tags(repository, keep_points, now),
+    )
+
+
+def _unused_slots(
+    repository: Repository,
+    catalogue: Catalogue,
+    plans: Sequence[LineagePlan],
+    stored: Mapping[str, Blob],
+    now: datetime,
+) -> Iterator[str]:
+    slots = [(name, epoch) for name in stored if (epoch := object_names.slot_epoch(name)) is not None]
+    remove_manifests = {name for plan in plans for name in plan.remove_manifests}
+    keep_manifests = [
+        manifest
+        for lineage in catalogue.lineages
+        for manifest in (*lineage.manifests, *lineage.ignored)
+        if manifest.where not in remove_manifests
+    ]
+    used_epochs = {object_names.slot_epoch(slot.name) for manifest in keep_manifests for slot in manifest.slots}
+    limit = now - EPOCH_AGE
+    changed: dict[EpochId, datetime] = {}
+    for name, epoch in slots:
+        changed[epoch] = max(stored[name].modified, changed.get(epoch, stored[name].modified))
+    day = int(f"{limit.astimezone(UTC):%Y%m%d}")
+    unused_epochs = {
+        epoch for epoch, time in changed.items() if epoch not in used_epochs and epoch.day < day and time < limit
+    }
+    if not unused_epochs:
+        return
+    remove_runs = {run.name for plan in plans for run in plan.remove_runs}
+    for name in stored:
+        if not object_names.is_run(name) or name in remove_runs:
+            continue
+        try:
+            header = decode_header(b"".join(repository.store.get(name, length=HEADER_SIZE)), name)
+        except (errors.ObjectDamaged, errors.BlobNotFound, errors.RepositoryNewer):
+            return  # this run may need any of the slots
+        unused_epochs.discard(header.epoch)
+        if not unused_epochs:
+            return
+    yield from (name for name, epoch in slots if epoch in unused_epochs)
+
+
+def _outdated_facts(repository: Repository, keep_points: set[str], now: datetime) -> Iterator[str]:
+    facts = fact_documents.read_named_facts(repository)
+    # Each result stays with its newest fact. So a failure stays, and so does the pass that has ended it.
+    newest = {
+        (result.point, result.level, result.wanted): name
+        for name, fact in facts
+        for result in fact.points
+        if result.point in keep_points
+    }
+    keep = set(newest.values())
+    yield from (name for name, fact in facts if name not in keep and now - fact.time >= DOCUMENT_AGE)
+
+
+def _outdated_proofs(repository: Repository, now: datetime) -> Iterator[str]:
+    proofs = proof_documents.read_named_proofs(repository)
+    newest: dict[str, str] = {}
+    for name, proof in proofs:
+        for recipient in proof.recipients:
+            if recipient.is_whole:
+                newest[recipient.recipient] = name
+    keep = set(newest.values())
+    yield from (name for name, proof in proofs if name not in keep and now - proof.time >= DOCUMENT_AGE)
+
+
+def _outdated_tags(repository: Repository, keep_points: set[str], now: datetime) -> Iterator[str]:
+    for name, tag in tag_documents.read_named_tags(repository):
+        if now - tag.time >= DOCUMENT_AGE and not keep_points.intersection(tag.points):
+            yield name

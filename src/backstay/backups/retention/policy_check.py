@@ -1,0 +1,181 @@
+"""Applies a policy to every point that is still stored, including those that a commit has marked or listed as deleted.
+
+every_point      points that stay, marked points, and points that a sweep has named but not deleted
+marked_points    only marked points, and points that a sweep has named but not deleted; they can be recalled
+judge            finds the points that the policy keeps, and those that keep their history
+overdue_points   points that should have been deleted days ago
+notice           a warning for commands that list points
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from operator import attrgetter
+
+from backstay.backups.retention.plan import point_of
+from backstay.blobs.interface import Blob
+from backstay.history.retained import uncompared_points
+from backstay.policy.retention.decide import Kept, decide, fading_points
+from backstay.policy.retention.expiry import kept_until
+from backstay.policy.retention.guards import LARGEST_SHARE
+from backstay.policy.retention.policy import Policy
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.lineage.maintenance_changes import Sweep
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.lineage.point_states import still_readable
+from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
+from backstay.repository.points.damage import lost_points
+from backstay.repository.repository import Repository
+from backstay.repository.retention.holds import read_holds
+
+_TIME = attrgetter("time")
+
+
+@dataclass(frozen=True, slots=True)
+class Judgement:
+    """The reason for each point that the policy keeps, by its id, and the ids of the points that keep their history."""
+
+    keep_reasons: Mapping[str, str]
+    keep_history: Collection[str]
+
+
+def every_point(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
+    """All points that can be restored, some only after a recall. `sizes` has the size of each stored run."""
+    return (*catalogue.points, *marked_points(catalogue, sizes))
+
+
+def marked_points(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
+    """The marked points, and those that a sweep has named but not deleted."""
+    declared = (
+        manifest
+        for lineage in catalogue.lineages
+        if lineage.states.swept
+        for manifest in still_readable(lineage.states, sizes)
+    )
+    return (*catalogue.expired, *declared)
+
+
+def read_marked_points(repository: Repository, catalogue: Catalogue) -> tuple[Manifest, ...]:
+    """The same points as `marked_points`. If necessary, this function lists the stored runs itself."""
+    return marked_points(catalogue, stored_runs(repository) if catalogue.swept else {})
+
+
+def judge(
+    catalogue: Catalogue,
+    manifests: Sequence[Manifest],
+    stored: Mapping[str, Blob],
+    facts: Sequence[Fact],
+    policy: Policy,
+    now: datetime,
+    *,
+    cluster: str = "",
+    kept: Kept | None = None,
+) -> Judgement:
+    """Apply `policy` to the points of `cluster` (empty for all) among `manifests`. Points of other clusters keep their history."""
+    parents = catalogue.parents_among(manifests)
+    levels = {name: rank(point.level) for name, (_, point) in newest_by_point(facts).items()}
+    points = [
+        point_of(manifest, stored.get(manifest.where), levels.get(manifest.id, -1), parents)
+        for manifest in manifests
+        if cluster in ("", manifest.cluster)
+    ]
+    decision = decide(points, now, policy, kept)
+    remove_history_of = {point.id for point in fading_points(decision)}
+    ends = {name: f", at least until {end:%Y-%m-%d %H:%M} UTC" for name, end in kept_until(decision, policy).items()}
+    reasons = {
+        name: f"the policy keeps it: {why[0]}{ends.get(name, '')}" for name, why in decision.reasons.items() if why
+    }
+    return Judgement(
+        keep_reasons=reasons,
+        keep_history={manifest.id for manifest in manifests if manifest.id not in remove_history_of},
+    )
+
+
+def disputed_points(
+    repository: Repository, catalogue: Catalogue, facts: Sequence[Fact], policy: Policy, now: datetime, *, cluster: str
+) -> tuple[Manifest, ...]:
+    """The points of `cluster` that are marked, or that a sweep has named, although `policy` keeps them or they lack a proof."""
+    marked = [point for point in read_marked_points(repository, catalogue) if point.cluster == cluster]
+    if not marked:
+        return ()
+    stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
+    unproven = Kept(uncompared=uncompared_points(repository, catalogue))
+    judgement = judge(
+        catalogue, (*catalogue.points, *marked), stored, facts, policy, now, cluster=cluster, kept=unproven
+    )
+    kept = [manifest for manifest in marked if manifest.id in judgement.keep_reasons]
+    lost = lost_points(repository, kept)
+    return tuple(manifest for manifest in kept if manifest.id not in lost)
+
+
+def marks_of(catalogue: Catalogue, commits: Collection[str]) -> Mapping[str, Manifest]:
+    """The commit that has marked a point, by the id of the point. Only commits whose SHA-256 is in `commits` are considered."""
+    return {
+        f"{lineage.id}-{sequence}": mark
+        for lineage in catalogue.lineages
+        for sequence, mark in lineage.states.marks.items()
+        if mark.sha256 in commits
+    }
+
+
+def overdue_points(
+    repository: Repository,
+    catalogue: Catalogue,
+    facts: Sequence[Fact],
+    policy: Policy,
+    after: timedelta,
+    *,
+    cluster: str,
+) -> tuple[Manifest, ...]:
+    """The points of `cluster` that `policy` dropped at least `after` ago; none if a sweep has deleted any point since then.
+
+    The time counts back from the second newest backup: after a pause, or between weekly backups, nobody had a chance to delete.
+    """
+    points = sorted((point for point in (*catalogue.points, *catalogue.expired) if point.cluster == cluster), key=_TIME)
+    if len(points) < 2:
+        return ()
+    then = points[-2].time - after
+    commits = (
+        manifest for lineage in catalogue.lineages for manifest in lineage.manifests if manifest.cluster == cluster
+    )
+    if any(isinstance(commit.change, Sweep) and commit.change.points and commit.time >= then for commit in commits):
+        return ()
+    old = [point for point in points if point.time <= then]
+    keep = judge(catalogue, old, {}, facts, policy, then).keep_reasons
+    if not (remove := [point for point in old if point.id not in keep]):
+        return ()
+    held = {point for hold in read_holds(repository) if hold.forbids_deletion(then, after) for point in hold.points}
+    held |= uncompared_points(repository, catalogue, at=then) | uncompared_points(repository, catalogue)
+    return tuple(point for point in remove if point.id not in held)
+
+
+def notice(repository: Repository, catalogue: Catalogue, own_marks: Collection[str] = ()) -> str:
+    """A warning if the marked points, or those that a sweep has named, look like a mistake or an attack; else an empty string.
+
+    Regular maintenance marks few points at a time. A regular sweep names only marked points, and deletes them at once. The warning
+    prevents no deletion, but each sweep judges the points again. `own_marks` are the commits that this host has made itself.
+    """
+    if not catalogue.expired and not catalogue.swept:
+        return ""
+    marked = read_marked_points(repository, catalogue)
+    total = len(catalogue.points) + len(marked)
+    explained = {*marks_of(catalogue, own_marks), *lost_points(repository, marked)}
+    marked = tuple(manifest for manifest in marked if manifest.id not in explained)
+    marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
+    unmarked = [manifest for manifest in marked if isinstance(marks[manifest.lineage][manifest.sequence].change, Sweep)]
+    if len(marked) <= LARGEST_SHARE * total and not unmarked:
+        return ""
+    last = max((marks[manifest.lineage][manifest.sequence] for manifest in marked), key=lambda mark: mark.time)
+    writer = repository.trust.writer(last.writer)
+    return (
+        f"{len(marked)} of {total} backups are marked for deletion, or listed as deleted although they still exist; "
+        f"the last such change is {last.id}, by {writer.label if writer is not None else last.writer} at {last.time:%Y-%m-%d %H:%M}"
+    )
+
+
+def stored_runs(repository: Repository) -> Mapping[str, int]:
+    """The size of each stored run, by its name."""
+    return {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}

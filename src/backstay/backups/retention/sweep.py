@@ -1,0 +1,425 @@
+"""The sweep: it names unneeded objects in a signed commit, and then deletes them.
+
+    1  take the lease; read every manifest, hold and pin; list all objects; prove merged runs that are not proven yet
+    2  per lineage: find what can be deleted (`reachability`), and commit it; if somebody else commits first, begin again
+    3  look for pins once more; delete in batches, checking the lease before each; then remove manifests below the floor
+    4  remove documents about deleted points, and key slots of unused epochs (`orphans`)
+
+A sweep does not trust the commits of other hosts: a thief who takes over a host has its signing key, and can sign marks, merges and
+sweeps. So each sweep decides by itself. It deletes no backup without a proof (`history.proof`), and none that a given policy keeps.
+Without a policy, it refuses to delete more than a fifth of all points. In a copy of a repository, a sweep commits nothing, and
+deletes only objects that sweeps of the original repository have named.
+
+If a sweep is killed, it has deleted nothing that a point needs. The next sweep also deletes the objects that were named but not
+deleted. Objects that the storage has locked stay, and the result lists them; a locked object is not an error. A refusal
+without a lock is a finding. A point counts as deleted, and is recorded, only after the storage has deleted its files.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import field, replace
+from datetime import datetime, timedelta
+
+from backstay import errors
+from backstay.backups.retention.expired_batches import unneeded_batches
+from backstay.backups.retention.mark import commit_change, require_maintainer
+from backstay.backups.retention.merge_proof import MergeProofs, prove_rows
+from backstay.backups.retention.orphans import find_leftovers
+from backstay.backups.retention.policy_check import every_point, judge
+from backstay.backups.retention.reachability import FOREIGN_AGE, GRACE, Inventory, LineagePlan, plan_lineage
+from backstay.blobs.interface import Blob
+from backstay.crypto.signatures import SigningKey
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import advice
+from backstay.history.retained import proofs_of, uncompared_points
+from backstay.policy.retention.decide import Kept
+from backstay.policy.retention.guards import LARGEST_SHARE
+from backstay.policy.retention.policy import Policy
+from backstay.repository import object_names
+from backstay.repository.archive.index import batches_in
+from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
+from backstay.repository.lineage.maintenance_changes import Sweep
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.verification_results import Fact, read_facts
+from backstay.repository.record.events import compact_record, record_deletions
+from backstay.repository.repository import Repository
+from backstay.repository.retention.holds import read_holds
+from backstay.repository.retention.maintenance_lock import MaintenanceLease, maintaining
+from backstay.repository.retention.pins import pinned_points, remove_stale_pins
+from backstay.repository.retention.reserved_space import keep_room
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry import Progress, SilentProgress
+from backstay.text.plural import counted
+
+_log = logging.getLogger(__name__)
+
+BATCH = 100
+_ATTEMPTS = 5
+
+DELETION_REFUSED = declare(
+    "deletion-refused",
+    Severity.WARNING,
+    "The storage has refused to delete the files of expired backups, and no lock explains that. The repository grows for ever.",
+    "allow this host to delete there; for S3, that is s3:DeleteObject. Or remove `maintain = true` from backstay.toml, and let "
+    "another host delete",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterPolicy:
+    """The policy for the points of `cluster` (empty for all). If `copied` is given, only the points in it may be deleted."""
+
+    policy: Policy
+    cluster: str = ""
+    copied: Collection[str] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class SweepPlan:
+    """The plan of a sweep. `orphans` are runs of lineages without a manifest. `batches` are unneeded batches of the archive."""
+
+    lineages: tuple[LineagePlan, ...]
+    orphans: tuple[str, ...]
+    leftovers: tuple[str, ...]
+    points: int
+    """The number of stored points, including marked ones and those that a sweep has named but not deleted."""
+    merges: MergeProofs
+    batches: tuple[Blob, ...] = ()
+
+    @property
+    def waiting(self) -> tuple[tuple[str, str], ...]:
+        """The id of each marked point that stays, with the reason."""
+        return tuple(item for lineage in self.lineages for item in lineage.keep_reasons.items())
+
+    @property
+    def remove_points(self) -> tuple[Manifest, ...]:
+        return tuple(point for lineage in self.lineages for point in lineage.remove_points)
+
+    @property
+    def remove_history_of(self) -> tuple[Manifest, ...]:
+        return tuple(point for lineage in self.lineages for point in lineage.remove_history_of)
+
+    @property
+    def remove_runs(self) -> tuple[Blob, ...]:
+        return tuple(run for lineage in self.lineages for run in lineage.remove_runs)
+
+    @property
+    def freed_bytes(self) -> int:
+        """The size of all runs and batches to delete."""
+        return sum(blob.size for blob in (*self.remove_runs, *self.batches))
+
+
+@dataclass(frozen=True, slots=True)
+class SweepResult:
+    """The result. `points` are ids of deleted points; `locked` are objects that the storage did not delete."""
+
+    points: tuple[str, ...] = ()
+    removed: int = 0
+    freed_bytes: int = 0
+    locked: tuple[str, ...] = ()
+    manifests: int = 0
+    """The number of old manifests that were removed. `removed` includes them."""
+    merges: MergeProofs = field(default_factory=lambda: MergeProofs(frozenset()))
+    """The state of merged runs, which the host should remember."""
+    waiting: tuple[tuple[str, str], ...] = ()
+    """The id of each marked point that stays, with the reason."""
+    refused: tuple[str, ...] = ()
+    """Those of the `locked` objects that no known lock protects."""
+
+    def refusals(self, repository: str) -> tuple[Finding, ...]:
+        """A finding if the storage of `repository` has refused a deletion."""
+        evidence = f"the storage has refused to delete {counted(len(self.refused), 'expired file')}"
+        return (DELETION_REFUSED.at(repository, evidence),) if self.refused else ()
+
+
+def plan_sweep(
+    repository: Repository,
+    *,
+    now: datetime,
+    grace: timedelta = GRACE,
+    policies: Sequence[ClusterPolicy] = (),
+    proven: Collection[str] = (),
+    writer: str = "",
+) -> SweepPlan:
+    """Predict what `sweep` would do.
+
+    `writer` is the public key of the maintainer; it is empty for a copy of a repository. Raises the damage of the catalogue,
+    because only a complete catalogue shows which objects are not needed.
+    """
+    catalogue = read_catalogue(repository).require_sound()
+    inventory = _read_inventory(repository, now=now, grace=grace, writer=writer)
+    points = every_point(catalogue, inventory.sizes)
+    uncompared = uncompared_points(repository, catalogue)
+    inventory = replace(inventory, uncompared=uncompared, proofs=proofs_of(catalogue, points))
+    if policies:
+        inventory = _with_policies(inventory, catalogue, points, read_facts(repository), policies)
+    merges = prove_rows(repository, catalogue.lineages, inventory.sizes, proven)
+    batches = frozenset(batch.name for batch in batches_in(inventory.stored.values(), catalogue.named_runs))
+    inventory = replace(inventory, proven=merges.rows, batches=batches, continuing=catalogue.parents_among(points))
+    lineages = tuple(plan_lineage(lineage, inventory) for lineage in catalogue.lineages if lineage.last)
+    return SweepPlan(
+        lineages=lineages,
+        orphans=tuple(_find_orphans(catalogue, inventory)),
+        leftovers=find_leftovers(repository, catalogue, lineages, inventory.stored, now),
+        points=len(points),
+        merges=merges,
+        batches=unneeded_batches(repository, catalogue, inventory.stored, inventory.pinned, now),
+    )
+
+
+def sweep(
+    repository: Repository,
+    key: SigningKey | None,
+    *,
+    clock: Clock,
+    grace: timedelta = GRACE,
+    progress: Progress | None = None,
+    policies: Sequence[ClusterPolicy] = (),
+    proven: Collection[str] = (),
+    allow_many: bool = False,
+) -> SweepResult:
+    """Delete the points that were marked at least `grace` ago, and objects that no manifest names.
+
+    With `policies`, a point is deleted only if its cluster has a policy, and that policy drops it too. Without any policy,
+    `RETENTION_REFUSED` is raised if more than a fifth of all points would be deleted, unless `allow_many` is set. Runs that a
+    merged run has replaced are deleted only if their row is in `proven`, or if this host has an identity and can prove the row now.
+
+    Without a `key`, nothing is committed, and only objects that earlier sweeps named are deleted; this is the mode for copies.
+    Raises `LEASE_HELD`, `LEASE_LOST`, `SIGNING_KEY_INVALID`, `RETENTION_CHANGED`, and the damage of the catalogue.
+    """
+    if key is not None:
+        require_maintainer(repository, key)
+    with maintaining(repository.store, clock) as lease:
+        for attempt in range(1, _ATTEMPTS + 1):
+            plan = plan_sweep(
+                repository,
+                now=lease.now(),
+                grace=grace,
+                policies=policies,
+                proven=proven,
+                writer="" if key is None else key.public,
+            )
+            proven = plan.merges.rows
+            if not policies and not allow_many:
+                _refuse_many(repository, plan)
+            if key is None:
+                break
+            try:
+                _declare(repository, plan, key, lease, clock)
+                break
+            except errors.RetentionChanged:
+                if attempt == _ATTEMPTS:
+                    raise
+        _log_plan(plan)
+        sweeper = _Sweeper(repository, lease, progress or SilentProgress(), only_declared=key is None)
+        result = sweeper.execute(plan)
+        if key is not None:
+            deleted = [point for point in plan.remove_points if point.id in result.points]
+            record_deletions(repository, deleted, key, now=clock.now())
+        compact_record(repository, key)
+        keep_room(repository.store)
+        return result
+
+
+def _declare(repository: Repository, plan: SweepPlan, key: SigningKey, lease: MaintenanceLease, clock: Clock) -> None:
+    """Name the points and runs to remove in one signed commit for each lineage."""
+    for lineage in plan.lineages:
+        if not lineage.needs_commit:
+            continue
+        lease.check()
+        numbers = tuple(point.sequence for point in lineage.undeclared_points)
+        change = Sweep(points=numbers, deleted=lineage.undeclared_runs, floor=lineage.floor)
+        commit_change(
+            repository,
+            change,
+            key,
+            lineage=lineage.lineage,
+            cluster=lineage.cluster,
+            since=lineage.last,
+            now=clock.now(),
+            only_after_backups=False,
+        )
+
+
+class _Sweeper:
+    """Removes the objects of a plan. With `only_declared`, this sweep has made no commit, so it removes only what others named."""
+
+    def __init__(
+        self, repository: Repository, lease: MaintenanceLease, progress: Progress, *, only_declared: bool
+    ) -> None:
+        self._repository = repository
+        self._lease = lease
+        self._progress = progress
+        self._only_declared = only_declared
+        self._removed = 0
+        self._freed_bytes = 0
+        self._locked: list[str] = []
+        self._refused: list[str] = []
+        self._deleted: set[str] = set()
+
+    def execute(self, plan: SweepPlan) -> SweepResult:
+        # A reader may have pinned a point since the plan was made. It needs the point's runs, manifests and key slots.
+        pinned = pinned_points(self._repository.store, self._lease.now())
+        pinned_runs = self._runs_of(pinned)
+        pinned_lineages = {point.lineage for point in plan.remove_points if point.id in pinned}
+
+        self._progress.begin("deleting", plan.freed_bytes)
+        removed_manifests = 0
+        for lineage in plan.lineages:
+            self._remove_runs(lineage, keep=pinned_runs)
+            if lineage.lineage not in pinned_lineages:
+                removed_manifests += self._remove_manifests(lineage)
+        self._remove({batch.name: batch.size for batch in plan.batches})
+
+        removed_points: tuple[str, ...] = ()
+        if not self._only_declared:
+            others = plan.orphans if pinned_lineages else (*plan.orphans, *plan.leftovers)
+            self._remove(dict.fromkeys(others, 0))
+            remove_stale_pins(self._repository.store, self._lease.now())
+            removed_points = tuple(point.id for lineage in plan.lineages for point in self._deleted_points(lineage))
+        return SweepResult(
+            points=removed_points,
+            removed=self._removed,
+            freed_bytes=self._freed_bytes,
+            locked=tuple(self._locked),
+            manifests=removed_manifests,
+            merges=plan.merges,
+            waiting=plan.waiting,
+            refused=tuple(self._refused),
+        )
+
+    def _deleted_points(self, lineage: LineagePlan) -> Iterator[Manifest]:
+        """The points whose deletion this sweep has completed. A run that later points need stays, and is not waited for."""
+        staying = {run.name for run in lineage.remove_runs} - self._deleted
+        retried = self._deleted.difference(lineage.undeclared_runs)
+        undeclared = {point.id for point in lineage.undeclared_points}
+        for point in lineage.remove_points:
+            runs = {run.name for run in point.runs}
+            if runs.isdisjoint(staying) and (point.id in undeclared or not runs.isdisjoint(retried)):
+                yield point
+
+    def _runs_of(self, point_ids: Collection[str]) -> set[str]:
+        if not point_ids:
+            return set()
+        names: set[str] = set()
+        for lineage in read_catalogue(self._repository).lineages:
+            for point in (*lineage.manifests, *lineage.states.expired, *lineage.states.swept):
+                if point.id in point_ids:
+                    names.update(run.name for run in point.runs)
+        return names
+
+    def _remove_runs(self, lineage: LineagePlan, *, keep: set[str]) -> None:
+        if self._only_declared:
+            keep = keep.union(lineage.undeclared_runs)
+        self._remove({run.name: run.size for run in lineage.remove_runs if run.name not in keep})
+
+    def _remove_manifests(self, lineage: LineagePlan) -> int:
+        """Remove the oldest first, and stop at the first locked one, so that the chain has no gap. Returns their number."""
+        if self._only_declared and lineage.is_floor_new:
+            return 0
+        before = self._removed
+        self._remove(dict.fromkeys(lineage.remove_manifests, 0), stop_at_locked=True)
+        return self._removed - before
+
+    def _remove(self, sizes: Mapping[str, int], *, stop_at_locked: bool = False) -> None:
+        """Delete the objects with these names, in their order."""
+        for number, (name, size) in enumerate(sizes.items()):
+            if number % BATCH == 0:
+                self._lease.check()
+            try:
+                self._repository.store.delete(name)
+            except (errors.BlobLocked, errors.StorageDenied) as problem:
+                self._locked.append(name)
+                if isinstance(problem, errors.StorageDenied):
+                    self._refused.append(name)
+                if stop_at_locked:
+                    return
+                continue
+            self._progress.advance(size)
+            self._deleted.add(name)
+            self._removed += 1
+            self._freed_bytes += size
+
+
+def _log_plan(plan: SweepPlan) -> None:
+    for point_id, reason in plan.waiting:
+        _log.info("keep the marked backup %s: %s", point_id, reason)
+    for point in plan.remove_points:
+        _log.info("remove the backup %s", point.id)
+    _log.info(
+        "remove %d data files and %d batches, %d bytes", len(plan.remove_runs), len(plan.batches), plan.freed_bytes
+    )
+
+
+def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
+    removed = len(plan.remove_points)
+    without_history = len(plan.remove_history_of)
+    if without_history > LARGEST_SHARE * plan.points:
+        raise errors.RETENTION_REFUSED.error(
+            f"{without_history} of {plan.points} backups would lose their older revisions: each would keep only the state "
+            "at the time when it was made",
+            where=repository.store.location,
+            why="without --allow-many, at most a fifth of all backups may be changed at once",
+            next_step=advice(
+                "check the plan with `backstay retention plan REPO`; if the plan is correct, repeat the "
+                "command with --allow-many"
+            ),
+        )
+    if removed > LARGEST_SHARE * plan.points:
+        raise errors.RETENTION_REFUSED.error(
+            f"{removed} of {plan.points} backups would be deleted for good",
+            where=repository.store.location,
+            why="without --allow-many, at most a fifth of all backups may be deleted at once",
+            next_step=advice(
+                "check the backups with `backstay list REPO --expired`; if all of them may be deleted, "
+                "repeat the command with --allow-many"
+            ),
+        )
+
+
+def _read_inventory(repository: Repository, *, now: datetime, grace: timedelta, writer: str) -> Inventory:
+    store = repository.store
+    held = {point for hold in read_holds(repository) if hold.forbids_deletion(now, grace) for point in hold.points}
+    stored = {
+        blob.name: blob
+        for prefix in (object_names.RUNS, object_names.MANIFESTS, object_names.KEYS)
+        for blob in store.list(prefix)
+    }
+    return Inventory(now=now, grace=grace, stored=stored, held=held, pinned=pinned_points(store, now), writer=writer)
+
+
+def _with_policies(
+    inventory: Inventory,
+    catalogue: Catalogue,
+    points: Sequence[Manifest],
+    facts: Sequence[Fact],
+    policies: Sequence[ClusterPolicy],
+) -> Inventory:
+    """`inventory` with what the policies keep. Each point follows the policy of its cluster; a point without one stays whole."""
+    judged_clusters = {entry.cluster for entry in policies}
+    others = (point for point in points if judged_clusters.isdisjoint(("", point.cluster)))
+    protected = {point.id: "it belongs to another cluster" for point in others}
+    keep_history = {point.id for point in points}
+    for entry in policies:
+        kept = Kept(held=inventory.held, pinned=inventory.pinned, copied=entry.copied)
+        judgement = judge(
+            catalogue, points, inventory.stored, facts, entry.policy, inventory.now, cluster=entry.cluster, kept=kept
+        )
+        protected.update(judgement.keep_reasons)
+        keep_history.intersection_update(judgement.keep_history)
+    return replace(inventory, protected=protected, protected_history=keep_history)
+
+
+def _find_orphans(catalogue: Catalogue, inventory: Inventory) -> Iterator[str]:
+    """Old runs of lineages without a manifest. No commit can name them before they are deleted, so they must be very old."""
+    known = {lineage.id for lineage in catalogue.lineages if lineage.last}
+    for name, blob in inventory.stored.items():
+        if (
+            inventory.now - blob.modified >= FOREIGN_AGE
+            and object_names.is_run(name)
+            and name.split("/")[1] not in known
+        ):
+            yield name

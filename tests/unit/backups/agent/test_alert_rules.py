@@ -1,0 +1,85 @@
+"""The alert rules and the queries of the board, run by Prometheus' own promtool: silence is an alarm, and health is none."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from backstay.backups.agent.metrics import METRICS
+from tests.support.harness import peers
+
+REFERENCE = Path(__file__).parents[4] / "docs" / "reference"
+RULES = REFERENCE / "prometheus-rules.yaml"
+LAST_MINUTE = 600
+
+
+def series(minutes: int) -> list[dict[str, str]]:
+    """What an agent of tier production says every minute for `minutes`; then its host is gone with its exporter."""
+    gone = f" _x{LAST_MINUTE - minutes}" if minutes < LAST_MINUTE else ""
+    said = {
+        'promised_rpo_seconds{cluster="prod"}': "3600",
+        'last_success_timestamp_seconds{cluster="prod",copy="near"}': "0+60",
+        'next_run_timestamp_seconds{cluster="prod"}': "900+60",
+        'last_run_timestamp_seconds{cluster="prod",role="agent"}': "0+60",
+        'source_up{cluster="prod"}': "1",
+    }
+    return [{"series": f"backstay_{name}", "values": f"{value}x{minutes}{gone}"} for name, value in said.items()]
+
+
+def rules_without_words(directory: Path) -> Path:
+    """The rules as they are but for their annotations, which promtool would compare too."""
+    rules = yaml.safe_load(RULES.read_text(encoding="utf-8"))
+    for rule in (rule for group in rules["groups"] for rule in group["rules"]):
+        del rule["annotations"]
+    path = directory / "rules.yaml"
+    path.write_text(yaml.safe_dump(rules))
+    return path
+
+
+def after_five_hours(given: list[dict[str, str]], alerts: dict[str, list[dict[str, str]]]) -> dict[str, Any]:
+    """One of promtool's tests: exactly these alerts, by the labels they have."""
+    return {
+        "interval": "1m",
+        "input_series": given,
+        "alert_rule_test": [
+            {"eval_time": "5h", "alertname": name, "exp_alerts": [{"exp_labels": labels} for labels in each]}
+            for name, each in alerts.items()
+        ],
+    }
+
+
+def test_a_vanished_host_raises_an_alert_and_a_healthy_host_does_not(tmp_path: Path) -> None:
+    critical = {"cluster": "prod", "severity": "critical"}
+    gone: dict[str, list[dict[str, str]]] = {
+        "BackstayRPOBreached": [critical],
+        "BackstayNotRunning": [critical],
+        "BackstayNothingSaved": [],
+        "BackstayHostSilent": [{"cluster": "prod", "role": "agent", "severity": "warning"}],
+    }
+    tests = [
+        after_five_hours(series(20), gone),
+        after_five_hours(series(LAST_MINUTE), {name: [] for name in (*gone, "BackstaySilent")}),
+        after_five_hours([], {"BackstaySilent": [{"severity": "critical"}]}),
+    ]
+    written = {"rule_files": [str(rules_without_words(tmp_path))], "evaluation_interval": "1m", "tests": tests}
+    (tmp_path / "test.yaml").write_text(yaml.safe_dump(written))
+    command = [peers.tool("promtool").program, "test", "rules", tmp_path / "test.yaml"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_the_board_asks_for_metrics_that_exist_in_queries_that_prometheus_reads(tmp_path: Path) -> None:
+    board = json.loads((REFERENCE / "grafana-dashboard.json").read_text(encoding="utf-8"))
+    queries = [target["expr"] for panel in board["panels"] for target in panel["targets"]]
+    known = {metric.name for metric in METRICS}
+    assert {name for query in queries for name in re.findall(r"backstay_\w+", query)} <= known
+    rules = [{"record": f"panel:{number}", "expr": query} for number, query in enumerate(queries)]
+    (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": [{"name": "board", "rules": rules}]}))
+    command = [peers.tool("promtool").program, "check", "rules", tmp_path / "rules.yaml"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
