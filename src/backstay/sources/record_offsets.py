@@ -224,6 +224,8 @@ def sifted_items(store: OpenedStore, alive: RecordLocations, sieve: Sieve) -> It
 
 def _hits(store: OpenedStore, needles: tuple[bytes, ...]) -> list[int] | None:
     """The positions of any of `needles`, in order; None if there are too many to be useful."""
+    if not needles:
+        return []
     if store.descriptor is None:
         return None
     found = native.extension.find_all(store.descriptor, store.file_size, needles, _MOST_HITS)

@@ -68,7 +68,7 @@ def found(
     audit = Audit(Terms(NOW, target, decryption))
     decoder = ObjectDecoder(LAYOUT, Release(1, 37), decryption)
     for each in (NAMESPACE, *items):
-        audit.add(decoder.decode(each))
+        audit.add(decoder.decode(each), each.value)
     for each in (*items, *past):
         identity = LAYOUT.identify(each.key)
         if identity is not None and audit.needs_past(identity.group_resource):
@@ -118,6 +118,11 @@ def test_a_key_that_does_not_write_any_more_and_one_that_is_gone() -> None:
     assert codes(sealed("k0"), decryption=configuration(aesgcm("k2"), aesgcm("k1"))) == ["kube-unreadable"]
     broken = sealed("k1")._replace(value=sealed("k1").value[:-1] + b"\0")
     assert codes(broken, decryption=configuration(aesgcm("k1"))) == ["kube-unreadable"]
+
+
+def test_plain_text_is_unreadable_without_the_provider_identity() -> None:
+    found_codes = codes(item("secrets/shop/a", SECRET), decryption=configuration(aesgcm("k1")))
+    assert found_codes == ["kube-not-encrypted", "kube-unreadable"]
 
 
 def test_a_configuration_that_encrypts_nothing_new() -> None:

@@ -1,7 +1,7 @@
 """Finds problems in what a cluster has stored, from the objects alone: the cluster does not have to run.
 
     audit = Audit(Terms(...))
-    for each in objects: audit.add(each)          every object at the newest revision
+    for each in objects: audit.add(each, value)   every object at the newest revision
     audit.add_past(...)                           every older revision, because deleted objects are still in the file
     audit.findings()
 

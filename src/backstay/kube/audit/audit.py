@@ -33,15 +33,15 @@ class Audit:
         self._encryption = EncryptionAudit(terms.decryption)
         self._kms_keys = KmsKeys()
         self._checks = (
-            self._encryption,
             Versions(terms.target),
             Relations(terms.now),
             KeyChecks(),
             CertificateAudit(terms.now),
         )
 
-    def add(self, obj: KubernetesObject) -> None:
-        """Check an object of the newest revision."""
+    def add(self, obj: KubernetesObject, stored: bytes | None = None) -> None:
+        """Check an object of the newest revision, whose value in etcd is `stored`."""
+        self._encryption.add(obj, stored)
         for check in self._checks:
             check.add(obj)
 
@@ -57,4 +57,4 @@ class Audit:
 
     def findings(self) -> list[Finding]:
         """All findings, check by check."""
-        return [finding for check in (*self._checks, self._kms_keys) for finding in check.findings()]
+        return [finding for check in (self._encryption, *self._checks, self._kms_keys) for finding in check.findings()]

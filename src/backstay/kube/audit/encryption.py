@@ -17,6 +17,7 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import ROUTINE, advice, options, suggest
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.encryption import Decryption
+from backstay.kube.encryption.readability import Outcome, check_value
 from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.kube.resources import SPECIAL
 from backstay.kube.values import Identity, KubernetesObject
@@ -90,15 +91,19 @@ class EncryptionAudit:
         self._totals: dict[str, int] = {}
         self._plain, self._unwritten, self._stale = Tallies(), Tallies(), Tallies()
         self._unreadable, self._sensitive, self._past = Tallies(), Tallies(), Tallies()
+        self._refused = Tallies()
 
-    def add(self, obj: KubernetesObject) -> None:
-        """Check an object of the newest revision."""
+    def add(self, obj: KubernetesObject, stored: bytes | None) -> None:
+        """Check an object of the newest revision, whose value in etcd is `stored`."""
         resource, name = obj.identity.group_resource, _name(obj.identity)
         writers = self._writing(resource)
         if resource == _SECRETS or writers:
             self._newest[obj.key] = int(obj.mod_revision)
             self._totals[resource] = self._totals.get(resource, 0) + 1
         self._encrypted = self._encrypted or bool(obj.encrypted)
+        outcome = self._outcome(obj, stored)
+        if outcome is Outcome.IDENTITY_MISSING:
+            self._refused.add(resource, name)
         if not obj.encrypted:
             if writers and writers[0] != _IDENTITY:
                 self._unwritten.add(resource, name)
@@ -106,7 +111,7 @@ class EncryptionAudit:
                 self._plain.add(resource, name)
             elif obj.identity.resource in _SENSITIVE_KINDS and _is_sensitive(obj):
                 self._sensitive.add(resource, name)
-        elif _stays_closed(obj, writers):
+        elif outcome.is_failure:
             self._unreadable.add(f"{resource} ({obj.encrypted})", name)
         elif self._decryption is not None and not _is_written_by(writers, obj.encrypted):
             self._stale.add(f"{resource} ({obj.encrypted})", name)
@@ -140,6 +145,12 @@ class EncryptionAudit:
             )
         for subject, tally in self._unreadable.by_subject.items():
             yield UNREADABLE.at(subject, f"{tally.count} cannot be decrypted with the configuration: {tally}")
+        for resource, tally in self._refused.by_subject.items():
+            yield UNREADABLE.at(
+                resource,
+                f"{tally.count} in plain text, but {Outcome.IDENTITY_MISSING.value}: {tally}",
+                remedy="add `identity: {}` to the EncryptionConfiguration, as the last provider of this resource",
+            )
         for subject, tally in self._stale.by_subject.items():
             yield STALE.at(subject, f"{tally.count} not encrypted with the current key: {tally}")
         for resource, writers in sorted(self._writers.items()):
@@ -153,6 +164,16 @@ class EncryptionAudit:
         for resource, tally in self._sensitive.by_subject.items():
             yield SENSITIVE.at(resource, f"{tally.count} with private keys or tokens in plain text: {tally}")
 
+    def _outcome(self, obj: KubernetesObject, stored: bytes | None) -> Outcome:
+        if self._decryption is None:
+            return Outcome.UNKNOWN
+        if stored is not None:
+            return check_value(self._decryption, obj.key, obj.identity.group_resource, stored)
+        # Programs for earlier releases pass only the object.
+        if obj.encrypted and obj.encrypted not in self._writing(obj.identity.group_resource):
+            return Outcome.KEY_MISSING
+        return Outcome.KEY_WRONG if obj.problem and obj.problem.code == "decryption-failed" else Outcome.UNKNOWN
+
     def _writing(self, resource: str) -> tuple[str, ...]:
         """The prefixes of a resource's values: first the prefix of new values, then those of older values that can be read."""
         if resource not in self._writers:
@@ -165,12 +186,6 @@ class EncryptionAudit:
 def rewrite_command(resource: str) -> str:
     """The command that makes the API server write every object of a resource again."""
     return suggest(ROUTINE, "kubectl get {} --all-namespaces -o json | kubectl replace -f -", resource)
-
-
-def _stays_closed(obj: KubernetesObject, writers: tuple[str, ...]) -> bool:
-    """Whether the API server cannot decrypt the object. If only a KMS plugin has the key, the object counts as readable."""
-    code = obj.problem.code if obj.problem is not None else ""
-    return code == "decryption-failed" or (code == "key-missing" and obj.encrypted not in writers)
 
 
 def _is_written_by(writers: tuple[str, ...], label: str) -> bool:

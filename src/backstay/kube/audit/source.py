@@ -9,9 +9,9 @@ from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.kube.audit import Audit, Terms
 from backstay.kube.audit.tally import Tallies
-from backstay.kube.encryption import Decryption, label_of
-from backstay.kube.envelope import ENCRYPTED_MAGIC
-from backstay.kube.objects.cluster import Objects
+from backstay.kube.encryption import Decryption
+from backstay.kube.encryption.readability import check_source
+from backstay.kube.objects.cluster import ANYTHING, Objects
 from backstay.sources.selection import Selection
 from backstay.telemetry.progress import Progress, SilentProgress
 
@@ -28,9 +28,9 @@ def audited(
     try:
         progress.begin("reading objects", None)
         read = 0
-        for obj in objects.objects():
-            audit.add(obj)
-            read += obj.size
+        for item in objects.items(ANYTHING):
+            audit.add(objects.decode(item), item.value)
+            read += len(item.value)
             if read >= _PROGRESS_BYTES:
                 progress.advance(read)
                 read = 0
@@ -44,14 +44,10 @@ def audited(
 
 def refuse_lost_keys(objects: Objects, decryption: Decryption) -> None:
     """Raise `ENCRYPTION_KEYS_LOST` if the API server could not read every stored value with this configuration."""
-    _ = objects.resources  # gives custom resources their names
     lost = Tallies()
-    for item in objects.source.items(Selection(), objects.settings.at):
-        if not item.value.startswith(ENCRYPTED_MAGIC):
-            continue
-        identity = objects.layout.identify(item.key)
-        if identity is not None and not decryption.keeps_readable(item.key, identity.group_resource, item.value):
-            lost.add(label_of(item.value), str(identity))
+    for group in check_source(objects.source, decryption, objects.layout.prefixes, at=objects.settings.at).unreadable:
+        for identity in filter(None, map(objects.layout.identify, group.etcd_keys)):
+            lost.add(group.label, str(identity))
     if lost.by_subject:
         raise errors.ENCRYPTION_KEYS_LOST.error(
             "the new EncryptionConfiguration would lack the encryption keys of some stored objects",

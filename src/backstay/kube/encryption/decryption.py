@@ -15,7 +15,6 @@ from typing import Protocol
 from backstay.kube.values import Problem
 
 _LABEL = re.compile(rb"k8s:enc:[^:]{1,64}:[^:]{1,16}:[^:]{0,1024}")
-_KMS = b"k8s:enc:kms:"
 IDENTITY = "identity"
 
 
@@ -78,14 +77,6 @@ class Decryption:
                 return opened
             problem = opened or problem
         return problem or Problem("key-missing", f"no provider for {group_resource} matches {label_of(value)}")
-
-    def keeps_readable(self, etcd_key: bytes, group_resource: str, value: bytes) -> bool:
-        """Whether the API server could decrypt the value. Values of KMS plugins count as readable."""
-        for provider in self.providers(group_resource):
-            is_named = any(value.startswith(f"{name}:".encode()) for name in provider.names)
-            if is_named and (provider.prefix.startswith(_KMS) or isinstance(provider.open(etcd_key, value), bytes)):
-                return True
-        return False
 
 
 class JoinedDecryption(Decryption):

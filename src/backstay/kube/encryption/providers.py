@@ -16,6 +16,7 @@ decrypt the bytes. The cryptography library is imported when a value is decrypte
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 from backstay.kube.encryption import secretbox
@@ -54,13 +55,25 @@ class KeyProvider:
 
     def open(self, etcd_key: bytes, value: bytes) -> bytes | Problem | None:
         """The plain value; None if this provider has no key with the name in the value."""
+        return self._try_keys(_OPEN[self.kind], etcd_key, value)
+
+    def open_like_api_server(self, etcd_key: bytes, value: bytes) -> bytes | Problem | None:
+        """Like `open`, but the first key of aescbc that gives a valid padding wins, even if the result `is_garbage`.
+
+        So behind a wrong key of the same name, the right key reads only 255 of 256 values.
+        """
+        return self._try_keys(_unpad_cbc if self.kind == "aescbc" else _OPEN[self.kind], etcd_key, value)
+
+    def _try_keys(
+        self, decrypt: Callable[[bytes, bytes, bytes], bytes | None], etcd_key: bytes, value: bytes
+    ) -> bytes | Problem | None:
         body = value[len(self.prefix) :]
         problem: Problem | None = None
         for key in self.keys:
             name = key.name.encode() + b":"
             if not body.startswith(name):
                 continue
-            plain = _OPEN[self.kind](key.secret, body[len(name) :], etcd_key)
+            plain = decrypt(key.secret, body[len(name) :], etcd_key)
             if plain is not None:
                 return plain
             problem = Problem("decryption-failed", f"key {key.name!r} of {self.kind} does not decrypt the value")
@@ -69,6 +82,22 @@ class KeyProvider:
 
 def open_cbc(secret: bytes, body: bytes, etcd_key: bytes = b"") -> bytes | None:
     """Decrypt a value of aescbc, or the payload of KMS v1 up to release 1.24."""
+    plain = _unpad_cbc(secret, body, etcd_key)
+    return None if plain is None or is_garbage(plain) else plain
+
+
+def is_garbage(plain: bytes) -> bool:
+    """Whether `plain` is in no encoding that an API server stores. Random bytes may begin with a brace, but are not UTF-8."""
+    encoding, _ = encoding_of(plain)
+    if encoding is Encoding.JSON:
+        try:
+            plain.decode()
+        except UnicodeDecodeError:
+            return True
+    return encoding is Encoding.BINARY
+
+
+def _unpad_cbc(secret: bytes, body: bytes, etcd_key: bytes) -> bytes | None:
     if len(body) < 2 * _BLOCK or len(body) % _BLOCK:
         return None
     from cryptography.hazmat.primitives.ciphers import Cipher
@@ -80,8 +109,7 @@ def open_cbc(secret: bytes, body: bytes, etcd_key: bytes = b"") -> bytes | None:
     size = padded[-1]
     if not 1 <= size <= _BLOCK or padded[-size:] != bytes([size]) * size:
         return None
-    plain = padded[:-size]
-    return plain if encoding_of(plain)[0] is not Encoding.BINARY else None
+    return padded[:-size]
 
 
 def open_gcm(secret: bytes, body: bytes, etcd_key: bytes) -> bytes | None:

@@ -1,0 +1,181 @@
+"""Whether an API server with a given EncryptionConfiguration can read every value of a store.
+
+One value that it cannot read makes every LIST of that resource fail. Names of keys prove nothing, because a tool may have replaced
+a key and kept its name. So every encrypted value is decrypted. Older revisions do not count: a restored API server reads none.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
+
+from backstay.formats import schema
+from backstay.formats.encryption_metadata import KEY_PREFIX, decode_sealing_note, name_of
+from backstay.formats.mvcc import KeyValue
+from backstay.kube.encryption.decryption import IDENTITY, Decryption, IdentityProvider, Provider, label_of
+from backstay.kube.encryption.providers import KeyProvider, is_garbage
+from backstay.kube.envelope import ENCRYPTED_MAGIC
+from backstay.kube.keys import PREFIXES, Layout
+from backstay.kube.resources import SPECIAL
+from backstay.kube.values import Problem
+from backstay.snapshot.opened import OpenedStore
+from backstay.sources.prefilter import Sieve
+from backstay.sources.selection import Selection
+from backstay.sources.source import NEWEST, Source
+from backstay.sources.stored import StoredSource
+from backstay.text.values import Revision
+
+_OF_AESCBC = b"k8s:enc:aescbc:v1:"
+_OF_OPENSHIFT = b"/openshift.io/"
+"""OpenShift's own API servers store these objects, and each has a configuration of its own."""
+
+
+class Outcome(Enum):
+    """The result of an API server's attempt to read a value. The values are for people."""
+
+    READABLE = "it is readable"
+    UNKNOWN = "another program has the key"
+    """A KMS plugin that the configuration names, `backstay serve`, or an API server of OpenShift."""
+    KEY_MISSING = "the configuration lacks that key"
+    KEY_WRONG = "the configuration has another key of that name"
+    IDENTITY_MISSING = "the configuration lacks the provider `identity`"
+
+    @property
+    def is_failure(self) -> bool:
+        """Whether it is proven that the API server cannot read the value."""
+        return self not in (Outcome.READABLE, Outcome.UNKNOWN)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ValueGroup:
+    """The values of one resource that have the same label and the same outcome."""
+
+    resource: str
+    """As in a configuration: `secrets`, `deployments.apps`. Empty for keys outside the API server's prefix."""
+    label: str
+    """`k8s:enc:aescbc:v1:key1`; empty for values in plain text."""
+    outcome: Outcome
+    etcd_keys: tuple[bytes, ...]
+
+    @property
+    def provider(self) -> str:
+        """`aescbc`, `aesgcm`, `secretbox`, `kms` or `identity`."""
+        return self.label.split(":")[2] if self.label else IDENTITY
+
+    @property
+    def key_name(self) -> str:
+        """The name of the key, or of the KMS provider."""
+        return self.label.rpartition(":")[2]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Readability:
+    """The outcome of all encrypted values of a store, and of the plain values that the configuration refuses."""
+
+    readable: Mapping[str, int]
+    """The number of values that were decrypted, by resource."""
+    unreadable: tuple[ValueGroup, ...]
+    unknown: tuple[ValueGroup, ...]
+
+
+def check_store(store: OpenedStore, decryption: Decryption | None, prefixes: Sequence[str] = PREFIXES) -> Readability:
+    """`check_source` for the newest revision of `store`, which stays open."""
+    note = decode_sealing_note(store.item(schema.META, schema.SEALING) or b"")
+    store_labels = {label_of(probe) for probe in note.probes}
+    return check_source(StoredSource(store), decryption, prefixes, store_labels=store_labels)
+
+
+def check_source(
+    source: Source,
+    decryption: Decryption | None,
+    prefixes: Sequence[str] = PREFIXES,
+    *,
+    at: Revision = NEWEST,
+    store_labels: Collection[str] = (),
+) -> Readability:
+    """Read `source` like an API server with this configuration, or without any. Raises the errors of reading the source.
+
+    `prefixes` are the possible values of --etcd-prefix. `store_labels` are those with which `backstay serve` has encrypted values.
+    """
+    decryption, layout = decryption or Decryption({}), Layout(prefixes)
+    keys = defaultdict[tuple[str, str, Outcome], list[bytes]](list)
+    for item in _encrypted_items(source, at):
+        resource, label = _resource_of(item.key, layout), label_of(item.value)
+        outcome = check_value(decryption, item.key, resource, item.value)
+        if outcome.is_failure and (label in store_labels or _is_of_other_server(item)):
+            outcome = Outcome.UNKNOWN
+        keys[resource, label, outcome].append(item.key)
+
+    if any(_refuses_plain_text(decryption, name) for name, _ in decryption.resources()):
+        encrypted = {key for group in keys.values() for key in group}
+        for entry in source.keys(Selection(), at):
+            resource = _resource_of(entry.key, layout)
+            if entry.key not in encrypted and _refuses_plain_text(decryption, resource):
+                keys[resource, "", Outcome.IDENTITY_MISSING].append(entry.key)
+
+    groups = [
+        ValueGroup(resource=resource, label=label, outcome=outcome, etcd_keys=tuple(found))
+        for (resource, label, outcome), found in keys.items()
+    ]
+    readable = Counter[str]()
+    for group in groups:
+        if group.outcome is Outcome.READABLE:
+            readable[group.resource] += len(group.etcd_keys)
+    return Readability(
+        readable=dict(readable),
+        unreadable=tuple(group for group in groups if group.outcome.is_failure),
+        unknown=tuple(group for group in groups if group.outcome is Outcome.UNKNOWN),
+    )
+
+
+def check_value(decryption: Decryption, etcd_key: bytes, resource: str, value: bytes) -> Outcome:
+    """Read one value like an API server. If the `resource` is unknown, the providers of all resources count."""
+    if not value.startswith(ENCRYPTED_MAGIC):
+        return Outcome.IDENTITY_MISSING if _refuses_plain_text(decryption, resource) else Outcome.READABLE
+    outcome = Outcome.KEY_MISSING
+    for provider in _providers_of(decryption, resource):
+        if not value.startswith(provider.prefix):
+            continue
+        decrypt = provider.open_like_api_server if isinstance(provider, KeyProvider) else provider.open
+        match decrypt(etcd_key, value):
+            case bytes(plain) if provider.prefix == _OF_AESCBC and is_garbage(plain):
+                return Outcome.KEY_WRONG
+            case bytes():
+                return Outcome.READABLE
+            case Problem(code="decryption-failed"):
+                outcome = Outcome.KEY_WRONG
+            case Problem():  # only its KMS plugin has the key
+                return Outcome.UNKNOWN
+    return outcome
+
+
+def _encrypted_items(source: Source, at: Revision) -> Iterator[KeyValue]:
+    """In a file, the extension skips the other values by their first bytes."""
+    sieve = Sieve(needles=(), lets_through=lambda head: head.startswith(ENCRYPTED_MAGIC))
+    if isinstance(source, StoredSource):
+        return source.sifted_items(Selection(), at, sieve)
+    return (item for item in source.items(Selection(), at) if sieve.may_hold(item.value))
+
+
+def _resource_of(etcd_key: bytes, layout: Layout) -> str:
+    identity = layout.identify(etcd_key)
+    return identity.group_resource if identity is not None else ""
+
+
+def _providers_of(decryption: Decryption, resource: str) -> Sequence[Provider]:
+    if resource:
+        return decryption.providers(resource)
+    return [provider for _, providers in decryption.resources() for provider in providers]
+
+
+def _refuses_plain_text(decryption: Decryption, resource: str) -> bool:
+    if not resource or resource in SPECIAL:
+        return False
+    providers = decryption.providers(resource)
+    return bool(providers) and not any(isinstance(provider, IdentityProvider) for provider in providers)
+
+
+def _is_of_other_server(item: KeyValue) -> bool:
+    return item.key.startswith(_OF_OPENSHIFT) or name_of(item.value).startswith(KEY_PREFIX)

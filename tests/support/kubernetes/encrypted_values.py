@@ -1,0 +1,54 @@
+"""EncryptionConfigurations, and values as an API server encrypts them. A key is written `aescbc:NAME:LETTER`."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+from collections.abc import Sequence
+from typing import Any
+
+import yaml
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from nacl.secret import SecretBox
+
+LOCAL_PROVIDERS = ("aescbc", "aesgcm", "secretbox")
+PLAIN = b'{"kind":"Secret","apiVersion":"v1"}'
+
+
+def configuration(*keys: str, resources: Sequence[str] = ("secrets",)) -> str:
+    """A configuration with a provider for each of `keys`, which may also be `identity` or `kms:NAME`."""
+    entry = {"resources": list(resources), "providers": [_provider(key) for key in keys]}
+    return yaml.safe_dump(
+        {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": [entry]}
+    )
+
+
+def encrypt(key: str, etcd_key: bytes, plain: bytes = PLAIN) -> bytes:
+    """The stored value. Its nonce depends only on `etcd_key`, so that every run has the same luck with paddings."""
+    kind, name, letter = key.split(":")
+    secret, nonce = letter.encode() * 32, hashlib.sha256(etcd_key).digest()
+    if kind == "aescbc":
+        padding = 16 - len(plain) % 16
+        encryptor = Cipher(algorithms.AES(secret), modes.CBC(nonce[:16])).encryptor()
+        body = nonce[:16] + encryptor.update(plain + bytes([padding]) * padding)
+    elif kind == "aesgcm":
+        body = nonce[:12] + AESGCM(secret).encrypt(nonce[:12], plain, etcd_key)
+    else:
+        body = bytes(SecretBox(secret).encrypt(plain, nonce[:24]))
+    return f"k8s:enc:{kind}:v1:{name}:".encode() + body
+
+
+def secrets(key: str, count: int = 3, directory: str = "/registry/secrets/shop") -> list[tuple[bytes, bytes]]:
+    """Keys and values of objects that are encrypted with `key`."""
+    etcd_keys = (f"{directory}/s{number}".encode() for number in range(count))
+    return [(etcd_key, encrypt(key, etcd_key)) for etcd_key in etcd_keys]
+
+
+def _provider(key: str) -> dict[str, Any]:
+    match key.split(":"):
+        case ["kms", name]:
+            return {"kms": {"apiVersion": "v1", "name": name, "endpoint": "unix:///nowhere.sock"}}
+        case [kind, name, letter]:
+            return {kind: {"keys": [{"name": name, "secret": base64.b64encode(letter.encode() * 32).decode()}]}}
+    return {key: {}}
