@@ -88,7 +88,13 @@ def main(arguments: list[str]) -> int:
 
 def suite_stages(suite: Suite, extra: list[str], notes: list[str]) -> list[Stage]:
     """Install the peers of `suite`, and run its tests. `make test` also runs the linters."""
-    stages: list[Stage] = [("peers", partial(install.main, list(suite.peers or ())))]
+
+    def install_peers() -> int:
+        if (status := install.main(list(suite.peers or ()))) == 0:
+            notes.append(install.describe_newest_etcd())
+        return status
+
+    stages: list[Stage] = [("peers", install_peers)]
     options = [f"--suite={suite.name}", *SCHEDULING[suite]]
     if suite is TEST:
         stages.append(together(lint_stages() + rust_stages(notes, with_tests=True)))

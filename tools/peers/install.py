@@ -4,7 +4,8 @@ Kubernetes is large and is installed only when it is named: `make peers-kubernet
 
 They go into a cache outside the tree (`$BACKSTAY_PEERS`, else the user's cache directory), each under its final name
 only when it is whole and has answered its version. What this machine cannot provide is written down with the reason
-and is no failure: the tests that need it are then skipped, and the summary of the tests says so.
+and is no failure: the tests that need it are then skipped, and the summary of the tests says so. Only with
+`BACKSTAY_REQUIRE_ETCD=1`, as in `.ci/run`, is a missing etcd a failure.
 """
 
 from __future__ import annotations
@@ -64,7 +65,21 @@ def main(arguments: list[str]) -> int:
         result = results[release.key]
         state, detail = ("ready", str(result.path)) if result.ready else ("missing", result.reason)
         say(f"  {release.label:<16} {state:<8} {detail}")
+    tried = [release for release in releases if release.is_etcd and release.key in results]
+    missing = [release.label for release in tried if not results[release.key].ready]
+    if missing and os.environ.get("BACKSTAY_REQUIRE_ETCD"):
+        sys.stderr.write(f"peers: the tests need {', '.join(missing)}\n")
+        return 1
     return 0
+
+
+def describe_newest_etcd() -> str:
+    """Which etcd the tests use, for their summary."""
+    cache, wanted = catalogue.cache_directory(), catalogue.newest_first(catalogue.wanted())
+    used = next((release for release in wanted if not catalogue.fault(release, catalogue.place(release, cache))), None)
+    if used is None:
+        return "no real etcd is installed, so its tests were skipped"
+    return f"the tests used {used.label}" + ("" if used is wanted[0] else f", because {wanted[0].label} is missing")
 
 
 def is_wanted(release: PeerRelease, named: list[str]) -> bool:

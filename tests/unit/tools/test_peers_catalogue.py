@@ -157,3 +157,20 @@ def test_the_newest_etcd_is_found_by_number_and_tools_do_not_count() -> None:
         for each in releases
         if each.is_etcd
     )
+
+
+@pytest.mark.parametrize(("is_required", "status"), [("", 0), ("1", 1)])
+def test_a_missing_etcd_fails_only_the_build_machine(
+    is_required: str, status: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    newest, older, *_ = catalogue.newest_first(catalogue.wanted())
+    monkeypatch.setenv("BACKSTAY_PEERS", str(tmp_path))
+    monkeypatch.setenv("BACKSTAY_REQUIRE_ETCD", is_required)
+    monkeypatch.setattr(catalogue, "fault", lambda release, _: "" if release == older else "it is missing")
+
+    def fail(*_: object) -> None:
+        raise sources.Unavailable("the build has failed")
+
+    monkeypatch.setattr(sources, "provide", fail)
+    assert install.main(["newest"]) == status
+    assert install.describe_newest_etcd() == f"the tests used {older.label}, because {newest.label} is missing"
