@@ -1,1 +1,1 @@
-../../src/backstay/deploy/files/prometheus-rules.yaml
+../../src/backstay/backups/deploy/files/prometheus-rules.yaml

@@ -18,16 +18,16 @@ HEAVY = ("grpc", "rich", "cryptography", "nacl", "yaml", "google", "asyncio", "b
 EVERY_COMMAND = "click .cli .durable .errors .formats .moved .repository .resolve .runtime .snapshot .telemetry .text"
 CHECKSUMS = "google_crc32c ._native"
 CLIENT = ".etcd .https google hpack"
-REPOSITORY = ".backup .blobs .crypto .sources cryptography pyrage backports"
+REPOSITORY = ".backups .blobs .crypto .sources cryptography pyrage backports"
 OWNER = ".host .etcd .https"
 """To find the user that etcd runs as, root looks for the installation."""
 MAY_LOAD = {
     "snapshot save": CLIENT,
     "snapshot status": "",
     "snapshot restore": OWNER,
-    "backup": f"{CLIENT} {REPOSITORY} .history .policy .restore",
-    "restore": f"{OWNER} {REPOSITORY} .restore",
-    "restore --to": f".https {REPOSITORY} .restore",
+    "backup": f"{CLIENT} {REPOSITORY} .config .history .policy",
+    "restore": f"{OWNER} {REPOSITORY}",
+    "restore --to": f".https {REPOSITORY}",
 }
 """The packages beside the standard library; ours begin with a dot."""
 

@@ -140,7 +140,8 @@ def test_a_dead_copy_costs_only_itself_and_catches_up(host: Host) -> None:
     said = host.once(status=3)
     assert by_name(said)["far"]["problem"]["code"] == "storage-absent"
     assert by_name(said)["near"]["point"]
-    assert {each["code"] for each in host.status(3)["findings"]} >= {"copy-unreachable", "copies-missing"}
+    codes = {each["code"] for each in host.status(3)["findings"]}
+    assert codes & {"copy-unreachable", "copies-missing", "copy-behind"} == {"copy-unreachable"}
     (host.root / "gone").rename(host.root / "far")
     assert "copy-behind" in {each["code"] for each in host.status(3)["findings"]}
     host.forget_when()
@@ -359,7 +360,7 @@ def test_keys_beside_the_state_sign_where_the_state_is_lost(host: Host) -> None:
 def test_a_maintainer_replaces_its_group_at_the_pushgateway_so_that_a_trouble_ends(host: Host) -> None:
     host.once()
     shutil.rmtree(host.root / "state/clusters")  # as on its own host, it knows no last backup
-    with mock.patch("backstay.cli.commands.run.single_run.push") as push:
+    with mock.patch("backstay.daemon.single_run.push") as push:
         host.once("--identity", host.key, "--push-to", "http://127.0.0.1:1")
     assert push.call_args.kwargs == {"replace": True}
 

@@ -17,6 +17,7 @@ from backstay import errors
 from backstay.backups.archive import service
 from backstay.backups.archive.follower import FollowerStatus, State
 from backstay.backups.archive.service import ArchiveJob, keep_archive
+from backstay.backups.create.settings import BackupSettings
 from backstay.cli.app import run
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
@@ -226,7 +227,9 @@ def test_a_batch_that_cannot_be_replaced_is_a_problem_until_a_new_backup_has_its
 ) -> None:
     repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     options = ConnectionOptions.of([etcd.endpoint])
-    job = ArchiveJob(CLUSTER, lambda: nullcontext(repository), lambda _: state, options, tmp_path, QUICK)
+    job = ArchiveJob(
+        BackupSettings(CLUSTER), lambda: nullcontext(repository), lambda _: state, options, tmp_path, QUICK
+    )
     deadline, statuses, needed, revisions = time.monotonic() + 60, list[FollowerStatus](), list[str](), list[int]()
 
     def is_over() -> bool:
@@ -262,7 +265,9 @@ def test_every_second_is_noted_also_while_the_repository_is_opened_again(
         yield repository
 
     monkeypatch.setattr(service, "_RENEWED_AFTER", 0.5)
-    job = ArchiveJob(CLUSTER, opened, lambda _: state, ConnectionOptions.of([etcd.endpoint]), tmp_path, QUICK)
+    job = ArchiveJob(
+        BackupSettings(CLUSTER), opened, lambda _: state, ConnectionOptions.of([etcd.endpoint]), tmp_path, QUICK
+    )
     with client_of(etcd) as client:
         keep_archive(
             job, lambda: len(revisions) == 6 and statuses[-1].stored >= revisions[-1], clock=SystemClock(),
@@ -327,9 +332,13 @@ def test_without_other_backups_the_archive_makes_its_own_so_that_its_batches_do_
     """Batches stay on the host until the next backup."""
     repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     job = ArchiveJob(
-        CLUSTER, lambda: nullcontext(repository), lambda _: state, ConnectionOptions.of([etcd.endpoint]), tmp_path,
+        BackupSettings(CLUSTER),
+        lambda: nullcontext(repository),
+        lambda _: state,
+        ConnectionOptions.of([etcd.endpoint]),
+        tmp_path,
         replace(QUICK, own_backup_after=2.0),
-    )  # fmt: skip
+    )
     deadline, needed = time.monotonic() + 60, list[str]()
 
     def is_over() -> bool:

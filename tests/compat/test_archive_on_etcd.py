@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import random
 from contextlib import suppress
 from pathlib import Path
 
-from backstay.backups.archive.base_backup import make_base
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.messages.transactions import FROM_KEY, Operation
@@ -16,7 +14,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.server.etcd_version import VERSION
 from backstay.testing import Etcd as Served
 from backstay.text.values import Revision
-from tests.support.backups.followed_cluster import CLUSTER, followed, hash_of, local_place, state_of
+from tests.support.backups.followed_cluster import back_up_live, followed, hash_of, local_place, state_of
 from tests.support.etcd.etcd_process import StartEtcd
 from tests.support.harness.peers import Peer
 from tests.support.harness.sampling import Sample
@@ -81,10 +79,7 @@ def test_the_archive_keeps_a_put_that_etcd_loses_in_a_compaction(
         client.kv.put(b"other", b"1")
         following.reach(client)
         client.kv.compact(Revision(revision), physical=True)
-        later = make_base(
-            repository, state, CLUSTER, options,
-            clock=SystemClock(), entropy=os.urandom, scratch=tmp_path, waits_for_archive=True,
-        )  # fmt: skip
+        later = back_up_live(repository, state, options, tmp_path, SystemClock())
     assert later.point.facts.keys == 1, "etcd's snapshot lacks the key"
     assert not later.point.is_complete, "so the backup must not replace the archive"
     archived = f"{read_catalogue(repository).points[0].id}@{revision}"
@@ -122,8 +117,5 @@ def prove(endpoint: str, version: str, directory: Path, sample: Sample) -> None:
             for revision, wanted, compact in chosen:
                 found = hash_of(repository, str(revision), revision, compact, version, directory)
                 assert found == wanted, f"revision {revision}, compacted at {compact}"
-            later = make_base(
-                repository, state, CLUSTER, options,
-                clock=SystemClock(), entropy=os.urandom, scratch=directory, waits_for_archive=True,
-            )  # fmt: skip
+            later = back_up_live(repository, state, options, directory, SystemClock())
     assert later.point.is_complete, "the archive has every record of a later snapshot"

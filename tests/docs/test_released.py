@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import importlib
 import json
+import pkgutil
 from pathlib import Path
 
 import pytest
 
 import backstay
-from backstay.moved import MOVED, RENAMED
+from backstay.moved import MOVED, REGROUPED, RENAMED
 from tests.support.harness.peers import NOT_FOUND
 from tests.support.samples import released_session
 from tests.support.samples.released_program import RELEASES
@@ -71,6 +72,16 @@ def test_a_name_that_has_moved_is_found_where_it_was_with_a_warning_that_says_wh
         found = getattr(importlib.import_module(package), name)
     home, _, name_now = now.rpartition(".")
     assert found is getattr(importlib.import_module(home), name_now)
+
+
+@pytest.mark.parametrize("old", REGROUPED)
+def test_each_submodule_of_a_regrouped_package_is_the_same_under_its_old_path(old: str) -> None:
+    for found in pkgutil.iter_modules(importlib.import_module(REGROUPED[old]).__path__):
+        new = f"{REGROUPED[old]}.{found.name}"
+        with pytest.warns(DeprecationWarning, match=f"has moved: use {new}"):
+            assert importlib.import_module(f"{old}.{found.name}") is importlib.import_module(new)
+    with pytest.raises(ModuleNotFoundError):
+        importlib.import_module(f"{old}.no_such_module")
 
 
 @pytest.mark.parametrize("old", RENAMED)

@@ -57,6 +57,6 @@ def test_a_released_program_reads_a_repository_with_an_archive(release: str, tmp
         )
     )
     assert restored["hash_kv"] == complete.facts.hash_kv.hash
-    if release == RELEASES[0]:
+    if RELEASES.index(release) <= RELEASES.index("8964bb91"):
         moment = released("restore", repository, "--at", str(cluster.revision), "--to", "moment.db", "-o", "json")
         assert json.loads(moment)["revision"] == cluster.revision

@@ -1,6 +1,6 @@
 """Reads the text of `backstay.toml` into a `Configuration`, or reports all its mistakes.
 
-This module parses the text, and `document` reads the tables. For text that is not valid TOML, only one mistake is reported, because
+This module parses the text, and `sections` reads the tables. For text that is not valid TOML, only one mistake is reported, because
 the text after this mistake cannot be read.
 """
 

@@ -12,7 +12,7 @@ host. If this host has none, etcdctl's default address is used if a server liste
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -21,6 +21,7 @@ from backstay import errors
 from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, suggest
 from backstay.etcd.connection_options import CONTAINER_DOMAIN, ConnectionOptions, Credentials, Endpoint
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.repositories import host_root as host_root
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 from backstay.telemetry.details import tell_detail
@@ -29,8 +30,6 @@ if TYPE_CHECKING:  # loaded when needed: most sources are files
     from backstay.host.discovery import Discovery, Installation
 
 DEFAULT_ENDPOINT = "127.0.0.1:2379"
-ROOT_VARIABLE = "BACKSTAY_HOST_ROOT"
-"""This variable has the directory in which a container has mounted the root directory of its host."""
 
 _PROBE_SECONDS = 0.3
 _UNVERIFIED = (
@@ -62,11 +61,6 @@ class Reached:
     def lasting_urls(self) -> list[str]:
         """The endpoints for backstay.toml: a container gets its name there, because its address changes."""
         return list(self.container_urls or map(str, self.options.endpoints))
-
-
-def host_root(environment: Mapping[str, str]) -> Path:
-    """The root directory for discovery."""
-    return Path(environment.get(ROOT_VARIABLE) or "/")
 
 
 def listens(endpoint: Endpoint) -> bool:

@@ -71,8 +71,10 @@ def key_services_of(path: Path, cluster: str, environment: Mapping[str, str]) ->
     """The types of the key services among the recipients of the cluster's repositories, as far as these answer."""
     from backstay.repository.repository import open_repository
 
+    access = repositories.Access.from_arguments((), environment, config=str(path))
+
     def read_types(location: str) -> list[str]:
-        with repositories.opened_store(location, repositories.Access.from_arguments((), environment)) as store:
+        with repositories.opened_store(location, access) as store:
             return [recipient.type for recipient in open_repository(store, ()).trust.recipients if recipient.is_service]
 
     places = named_cluster(load(path), cluster, path).places

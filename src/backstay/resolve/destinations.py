@@ -1,10 +1,10 @@
-"""Creates an object for each copy of a cluster that backstay.toml lists. The commands `run` and `status` use these objects."""
+"""Creates an object for each copy of a cluster that backstay.toml lists. Every backup gets its settings from here."""
 
 from __future__ import annotations
 
 import math
 import os
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import field
 from datetime import datetime, timedelta
@@ -16,6 +16,7 @@ from backstay.backups.agent.objectives import Promised, promised
 from backstay.backups.agent.plain_destination import PlainCopy
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.settings import BackupSettings
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination
 from backstay.blobs import parse_location
@@ -58,10 +59,29 @@ class Wiring:
     """What the run has read, by the location of the repository. The next run reads and checks everything again."""
     reads_only_new: bool = False
     """For `status`: see `opened_repository`."""
-    clusters: Collection[str] | None = None
-    """The names of all clusters in backstay.toml, if they are known."""
     config: str = ""
     """As in `ClusterStatus`."""
+
+    @classmethod
+    def of(cls, access: Access, reporter: Reporter, scratch: Path | None = None) -> Wiring:
+        """With the usual `Tools`: the system clock, the machine's entropy, and the progress display."""
+        tools = Tools(clock=SystemClock(), entropy=os.urandom, spill=access.scratch(scratch), progress=reporter.watch())
+        return cls(access, reporter, tools)
+
+    def settings(self, cluster: Cluster, entry: RepositoryEntry) -> BackupSettings:
+        """The settings of the backups of `cluster` in one repository."""
+        configuration = self.access.configuration
+        return BackupSettings(
+            cluster=cluster.name,
+            root=self.access.root,
+            companions=cluster.companions,
+            companion_recipients=cluster.companion_recipients,
+            lock=entry.retention(cluster.tier) if entry.lock else None,
+            has_archive=cluster.tier.archive is not None,
+            max_key_loss=cluster.max_key_loss,
+            counts_elsewhere=partial(self._counts_elsewhere, cluster, promised_to(cluster), entry.name),
+            configured=None if configuration is None else configuration.clusters,
+        )
 
     def copies(self, cluster: Cluster, promise: Promised) -> list[ConfiguredCopy]:
         """Every copy of `cluster`, in the order of the configuration."""
@@ -74,7 +94,6 @@ class Wiring:
         # Limit the time that a run waits for one storage. Otherwise the next run, and with it all copies, would be late.
         seconds = min(LONGEST_PATIENCE_SECONDS, promise.copy_timeout.total_seconds() / 4)
         retry_policy = RetryPolicy(attempts=ATTEMPTS, total_seconds=seconds)
-        counts_elsewhere = partial(self._counts_elsewhere, cluster, promise, entry.name)
         if entry.form is Form.PLAIN:
 
             def sealing() -> Sealing:
@@ -92,12 +111,9 @@ class Wiring:
                 within=promise.verified_within,
                 opened=opened_place,
                 disk=LocalDisk(),
-                cluster=cluster.name,
+                settings=self.settings(cluster, entry),
                 policy=promise.retention if entry.keep is None and cluster.tier.thinning is not None else None,
                 state_directory=self.access.state_directory,
-                max_key_loss=cluster.max_key_loss,
-                counts_elsewhere=counts_elsewhere,
-                configured=self.clusters,
             )
 
         def opener(repository: RepositoryEntry) -> Callable[[], AbstractContextManager[Repository]]:
@@ -118,20 +134,15 @@ class Wiring:
         return RepositoryCopy(
             name=entry.name,
             place=storage,
-            cluster=promise.cluster,
+            settings=self.settings(cluster, entry),
             retention=entry.retention(cluster.tier),
             within=promise.verified_within,
             opened=opener(entry),
             state_of=self._state_of,
             tools=self.tools,
-            lock=entry.lock,
             others=tuple(map(opener, others)) if entry.requires_copy else (),
             promised=promise.keep,
-            has_archive=promise.has_archive,
             documents=self.documents.setdefault(entry.location, {}),
-            max_key_loss=cluster.max_key_loss,
-            counts_elsewhere=counts_elsewhere,
-            configured=self.clusters,
         )
 
     def _counts_elsewhere(self, cluster: Cluster, promise: Promised, own: str, since: datetime) -> Iterator[KeyCount]:
@@ -175,8 +186,3 @@ def recorded_promise(cluster: Cluster, promise: Promised) -> Promise:
 
 def _whole_seconds(span: timedelta) -> timedelta:
     return timedelta(seconds=math.ceil(span.total_seconds()))
-
-
-def usual_tools(access: Access, reporter: Reporter, scratch: Path | None = None) -> Tools:
-    """The usual `Tools`: the system clock, the machine's entropy, a directory for temporary files, and the progress display."""
-    return Tools(clock=SystemClock(), entropy=os.urandom, spill=access.scratch(scratch), progress=reporter.watch())

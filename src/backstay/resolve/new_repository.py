@@ -98,7 +98,7 @@ def make_repository(
             clock=SystemClock(),
             entropy=os.urandom,
             random_source=random.Random(),
-            services=access.services,
+            services=access.services(location),
             keep=keep_all,
         )
     for finding in made.findings:

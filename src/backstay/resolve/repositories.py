@@ -24,6 +24,7 @@ from backstay.telemetry import Reporter
 
 if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read a file do not need it
     from backstay.backups.create.host_state import WriterState
+    from backstay.backups.restore.verify import RepositoryVerification
     from backstay.blobs import BlobStore
     from backstay.blobs.location import Location
     from backstay.blobs.wrappers.rate_limit import Rate
@@ -37,6 +38,7 @@ if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read
     from backstay.telemetry import Progress
 
 SYSTEM_STATE = "/var/lib/backstay"
+NO_KEY = "this host has no signing key"
 _STATUS_CACHE = "status-cache"
 _CHECKED = "checked-manifests"
 
@@ -59,6 +61,9 @@ class Access:
     upload: Rate | None = None
     download: Rate | None = None
     """The speed limits for all storages together; None means unlimited."""
+    configuration: Configuration | None = None
+    recovered_root: Path | None = None
+    """The root of the host that `doctor` or `recover` works on."""
 
     @classmethod
     def from_arguments(
@@ -87,10 +92,59 @@ class Access:
         state = self.state_directory if self.is_state_given else usual_state_directory(self.environment, configuration)
         return replace(
             self,
+            configuration=configuration,
             state_directory=state,
             upload=self.upload or _rate(configuration.limit_upload),
             download=self.download or _rate(configuration.limit_download),
         )
+
+    def for_recovery(self, root: Path) -> Access:
+        """The access on the host at `root`, with the settings of backstay that its units have, such as an identity."""
+        from backstay.resolve.saved_credentials import with_saved_variables
+
+        access = replace(self, recovered_root=root)
+        saved = with_saved_variables({}, access._variable_files())
+        own = {name: text for name, text in saved.items() if name.startswith("BACKSTAY_") and "_SFTP_" not in name}
+        return replace(access, environment={**own, **self.environment})
+
+    @property
+    def root(self) -> Path:
+        """The root directory of the host."""
+        return self.recovered_root or host_root(self.environment)
+
+    def configuration_file(self) -> Path:
+        """The path of backstay.toml. Raises `CONFIGURATION_NOT_FOUND`."""
+        from backstay.config.search_path import find
+
+        return find(self.config, self.environment, Path())
+
+    def find_configuration(self) -> Configuration | None:
+        """The content of backstay.toml, for a command that also works without one, or with a mistake in it."""
+        from backstay.config.parser import load
+
+        with suppress(errors.BackstayError, OSError):
+            return self.configuration or load(self.configuration_file())
+        return None
+
+    def credentials(self, location: str | Location) -> Mapping[str, str]:
+        """The environment, completed by the saved variables of the clusters that use this storage.
+
+        Another storage gets them only in a recovery, which may lack backstay.toml. Those of maintenance need an identity.
+        """
+        if not (files := self._variable_files()):
+            return self.environment
+        from backstay.blobs import parse_location
+        from backstay.resolve.saved_credentials import deployments_using, with_saved_variables
+
+        where = parse_location(location) if isinstance(location, str) else location
+        names = deployments_using(configuration, where) if (configuration := self.find_configuration()) else []
+        if self.is_given:
+            names += [f"{name}-maintain" for name in names]
+        own = [file for name in names for file in files if file.stem == name]
+        return with_saved_variables(self.environment, own or (files if self.recovered_root else ()))
+
+    def _variable_files(self) -> list[Path]:
+        return sorted((self.root / "etc/backstay").glob("*.env"), key=lambda file: len(file.name))
 
     @property
     def is_given(self) -> bool:
@@ -145,12 +199,11 @@ class Access:
 
         return given or scratch_place(self.environment)
 
-    @property
-    def services(self) -> KeyServices:
-        """The key services, with the credentials of the environment."""
+    def services(self, location: str) -> KeyServices:
+        """The key services of the repository at `location`."""
         from backstay.crypto.key_services import KeyServices
 
-        return KeyServices(self.environment)
+        return KeyServices(self.credentials(location))
 
     @property
     def asks_services(self) -> bool:
@@ -159,6 +212,11 @@ class Access:
 
         files = self.identity_files or (self.environment.get("BACKSTAY_IDENTITY", ""),)
         return IDENTITY_WORD in files
+
+
+def host_root(environment: Mapping[str, str]) -> Path:
+    """The root directory of the host; in a container, the place where that is mounted."""
+    return Path(environment.get("BACKSTAY_HOST_ROOT") or "/")
 
 
 def _rate(kibibytes: int | None) -> Rate | None:
@@ -174,7 +232,7 @@ def _rate(kibibytes: int | None) -> Rate | None:
 def opened_store(
     location: str | Location, access: Access, retry_policy: RetryPolicy | None = None, *, read_only: bool = False
 ) -> Iterator[BlobStore]:
-    """The store at `location`, with the speed limits of `access`. Calls to a remote store are repeated."""
+    """The store at `location`, with the credentials and speed limits of `access`. Calls to a remote store are repeated."""
     import random
 
     from backstay.blobs import open_store, parse_location
@@ -183,7 +241,7 @@ def opened_store(
     from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 
     where = parse_location(location) if isinstance(location, str) else location
-    with closing(with_request_log(open_store(where, access.environment))) as store:
+    with closing(with_request_log(open_store(where, access.credentials(where)))) as store:
         if access.upload is not None or access.download is not None:
             from backstay.blobs.wrappers.rate_limit import LimitedStore
 
@@ -227,7 +285,7 @@ def opened_repository(
 
     with _known_as(name, location, access), opened_store(location, access, retry_policy) as writable:
         store = ReadOnlyStore(writable) if read_only else writable
-        services = access.services
+        services = access.services(location)
         for file in readable_by_others(access.identity_files):
             reporter.warn(
                 f"the file mode lets every user of this host read the secret key in `{file}`; "
@@ -408,6 +466,23 @@ def remember_trust(access: Access, repository: Repository) -> None:
 
     with suppress(errors.BackstayError):
         state_of(access, repository).see_trust(open_repository(repository.store, ()))
+
+
+def store_fact(repository: Repository, access: Access, verified: RepositoryVerification, level: str) -> str:
+    """Store the result in the repository, signed by this host. Returns an empty text, or why the result was not stored.
+
+    Never raises an error, because a full storage must not hide the result of hours of reading.
+    """
+    from backstay.backups.restore.verify import store_verification
+
+    state = state_of(access, repository)
+    if not verified.points or not state.has_signing_key():
+        return NO_KEY
+    try:
+        store_verification(repository, verified, SystemClock().now(), level, state.signing_key(), os.urandom)
+    except errors.BackstayError as problem:
+        return str(problem)
+    return ""
 
 
 def usual_state_directory(environment: Mapping[str, str], configuration: Configuration | None) -> Path:

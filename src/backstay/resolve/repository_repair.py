@@ -14,6 +14,7 @@ from backstay.backups.repair.transfer import Transfer, find_transfers
 from backstay.blobs.interface import BlobStore, older_versions_of
 from backstay.blobs.wrappers.overlay import OverlayStore
 from backstay.config.model import Form
+from backstay.crypto.key_services import KeyServices
 from backstay.crypto.key_slots import recipient_id
 from backstay.repository.lineage.catalogue import BROKEN, readable_facts
 from backstay.repository.notes.write_offs import written_off
@@ -55,7 +56,7 @@ def planned_repair(
         copies = [stack.enter_context(opened_store(copy, access, read_only=True)) for copy in copy_locations]
         versions = older_versions_of(view)
         try:
-            repository = _open_with_replacements(view, copies, versions or (), access)
+            repository = _open_with_replacements(view, copies, versions or (), access, access.services(location))
         except errors.BackstayError as problem:
             explain_location(problem, location, may_be_new=False)
             raise
@@ -85,7 +86,11 @@ def _is_copy(state: WriterState, access: Access) -> bool:
 
 
 def _open_with_replacements(
-    view: OverlayStore, copies: Sequence[BlobStore], versions: Sequence[BlobStore], access: Access
+    view: OverlayStore,
+    copies: Sequence[BlobStore],
+    versions: Sequence[BlobStore],
+    access: Access,
+    services: KeyServices,
 ) -> Repository:
     if (own_id := next(filter(None, map(repository_id, (view, *versions))), None)) is not None:
         for copy in copies:
@@ -102,14 +107,14 @@ def _open_with_replacements(
             overlay_documents(view, [*filter(None, [state.original.root_documents()])], ROOT_DOCUMENTS, own_id)
     identities = access.identities()
     try:
-        repository = open_repository(view, identities, services=access.services)
+        repository = open_repository(view, identities, services=services)
     except (errors.ObjectMissing, *BROKEN) as problem:
         problem.next_step = (
             "run the command on a host that makes the backups, or name a copy with --copy LOCATION. If neither has the file, "
             "restore what you need with the recovery kit as --identity, and create a new repository"
         )
         raise
-    return open_repository(view, (*identities, *asked_identities(access, repository)), services=access.services)
+    return open_repository(view, (*identities, *asked_identities(access, repository)), services=services)
 
 
 def _transfers(

@@ -15,11 +15,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from backstay.backups.archive.base_backup import make_base
 from backstay.backups.archive.follower import Follower, FollowerStatus, Intervals
 from backstay.backups.archive.service import opened_follower
 from backstay.backups.archive.spool import MOST_BYTES
+from backstay.backups.create.create import BackupReport, BackupTarget, create_backup
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.live_snapshot import read_cluster
+from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.backups.restore.temporary_snapshot import open_private
 from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import SALT_SIZE
@@ -127,7 +129,7 @@ def followed(
     options, clock = ConnectionOptions.of(endpoints.split(",")), SystemClock()
 
     def back_up(differs: str) -> None:
-        make_base(repository, state, CLUSTER, options, clock=clock, entropy=os.urandom, scratch=spill, differs=differs)
+        back_up_live(repository, state, options, spill, clock, differs=differs, waits_for_archive=False)
 
     with opened_follower(
         repository,
@@ -226,3 +228,12 @@ class BatchWriter:
         sizes = {blob.name: blob.size for blob in self._place.store.list(object_names.RUNS)}
         batches = [open_batch(repository, name, sizes[name]) for name in self.names]
         return Archived(batches)
+
+
+def back_up_live(
+    repository: Repository, state: WriterState, etcd: ConnectionOptions, scratch: Path, clock, **options
+) -> BackupReport:
+    """One backup of a running etcd, with these `BackupOptions`."""
+    target, taken = BackupTarget(repository, state, BackupSettings(CLUSTER), clock, os.urandom), clock.now()
+    with read_cluster(etcd, scratch, clock=clock, progress=SilentProgress()) as source:
+        return create_backup(target, source, BackupOptions(taken=taken, **options), SilentProgress())

@@ -12,6 +12,7 @@ from backstay.backups.agent.plain_destination import PlainCopy
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
 from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.live_snapshot import ReadCluster
+from backstay.backups.create.settings import BackupSettings
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination as PlainPlace
 from backstay.blobs.interface import Blob, Chunks, Content
@@ -98,7 +99,7 @@ class SimulatedDeployment:
                 within,
                 opened,
                 LocalDisk(),
-                "prod",
+                BackupSettings("prod"),
             )
         )
         return found
@@ -115,7 +116,7 @@ class SimulatedDeployment:
         return RepositoryCopy(
             name,
             PLACES[name],
-            "prod",
+            BackupSettings("prod"),
             self.promise.retention,
             self.promise.verified_within,
             opened,

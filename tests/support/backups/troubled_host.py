@@ -229,14 +229,14 @@ def damaged_backup(host: Host) -> Iterator[str]:
 @contextmanager
 def stopped_archive(host: Host) -> Iterator[str]:
     host.edit("\nschedule = ", '\narchive = "1d"\nschedule = ')
-    with mock.patch("backstay.cli.commands.run.archive_threads.Archives.keep"):
+    with mock.patch("backstay.daemon.archive_threads.Archives.keep"):
         yield "near far"
     host.edit('\narchive = "1d"', "")
 
 
 @contextmanager
 def killed_runs(host: Host) -> Iterator[str]:
-    with mock.patch("backstay.cli.commands.run.single_run.read_cluster", side_effect=KeyboardInterrupt("SIGTERM")):
+    with mock.patch("backstay.daemon.single_run.read_cluster", side_effect=KeyboardInterrupt("SIGTERM")):
         yield ""
 
 

@@ -27,7 +27,7 @@ from tests.support.harness.peers import NOT_FOUND
 from tools.tar_files import extract_all
 
 ROOT = Path(__file__).parents[3]
-RELEASES = ("8964bb91", "5e986bcf", "994594d4", "79c1ae57", "b7ff140b", "6084967")
+RELEASES = ("a9cc21ad", "8964bb91", "5e986bcf", "994594d4", "79c1ae57", "b7ff140b", "6084967")
 """The released commits, the newest first."""
 # This runs in the released source tree, so it imports the names of that time.
 _PROGRAM = """

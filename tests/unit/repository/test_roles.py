@@ -13,6 +13,7 @@ import pytest
 from backstay import errors
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.settings import BackupSettings
 from backstay.backups.retention.sweep import sweep
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
@@ -116,7 +117,8 @@ def test_with_roles_the_maintainer_marks_and_an_agent_only_verifies(repo: Mainta
 
         tools = Tools(repo.clock, repo.entropy, tmp_path, SilentProgress())
         return RepositoryCopy(
-            "near", CopyStorage("", "", object_store=False, plain=False), "prod", policy, timedelta(days=30), opened,
+            "near", CopyStorage("", "", object_store=False, plain=False), BackupSettings("prod"), policy,
+            timedelta(days=30), opened,
             lambda repository: WriterState(tmp_path / key.public[:8], repository.id, LocalDisk(), key), tools,
         )  # fmt: skip
 

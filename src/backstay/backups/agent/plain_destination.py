@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.backups.agent.destination import POINTS_VANISHED, CheckResult, CopyState, MaintenanceResult, Stored
 from backstay.backups.agent.plain_state import INTACT, plain_state
-from backstay.backups.create.continuity import CountsSince
+from backstay.backups.create.settings import BackupSettings
 from backstay.backups.plain.breaks import (
     SavedState,
     break_findings,
@@ -39,12 +39,10 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.history.breaks import with_evidence
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups
-from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.snapshot.members import members_of
-from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 
 if TYPE_CHECKING:  # only a run that reads a running cluster loads it
@@ -63,7 +61,7 @@ PLAIN_COPY_BAD = declare(
 
 @dataclass(frozen=True, slots=True)
 class PlainCopy:
-    """A configured copy. `opened` opens its place; `cluster` is the name of the cluster in `backstay.toml`.
+    """A configured copy. `opened` opens its place.
 
     Files stay for the time `keep`, unless the tier has rules or counts: then `policy` decides.
     """
@@ -76,14 +74,9 @@ class PlainCopy:
     within: timedelta
     opened: Callable[[], AbstractContextManager[Destination]]
     disk: Disk
-    cluster: str
+    settings: BackupSettings
     policy: Policy | None = None
     state_directory: Path | None = None
-    max_key_loss: float = MAX_KEY_LOSS
-    counts_elsewhere: CountsSince = lambda _: ()
-    """The counts of keys in the other copies of the cluster."""
-    configured: Collection[str] | None = None
-    """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
 
     @property
     def retention(self) -> Retention:
@@ -111,7 +104,7 @@ class OpenPlainCopy:
         self._copy = copy
         self._destination = destination
         self._names = [blob.name for blob in destination.store.list(PREFIX)]
-        self._cluster = Origin(name=copy.cluster)
+        self._cluster = Origin(name=copy.settings.cluster)
         self._arrived = ""
 
     def newest(self, now: datetime) -> datetime | None:
@@ -136,17 +129,17 @@ class OpenPlainCopy:
             copy.sealing(),
             disk=copy.disk,
             progress=SilentProgress(),
-            cluster_name=copy.cluster,
+            cluster_name=copy.settings.cluster,
         )
         self._cluster = parcel.cluster
-        with open_file(source.path) as store:
+        with source.open() as store:
             saved = SavedState(
                 fingerprint=source.computing.fingerprint(store),
                 members=members_of(store),
                 state_directory=copy.state_directory,
-                max_key_loss=copy.max_key_loss,
+                max_key_loss=copy.settings.max_key_loss,
                 endpoint=source.saved.endpoint,
-                counts_elsewhere=copy.counts_elsewhere,
+                counts_elsewhere=copy.settings.counts_elsewhere,
             )
         broken, uncompared = store_compared(
             self._destination, parcel, saved, now=taken, retention=copy.retention, disk=copy.disk
@@ -208,10 +201,10 @@ class OpenPlainCopy:
         copy = self._copy
         if copy.state_directory is None:
             return None
-        return LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk)
+        return LastBackups(copy.state_directory, copy.settings.cluster, self._destination.store.location, copy.disk)
 
     def _under_former_names(self) -> list[LastBackup]:
-        host, configured = self._last_backups(), self._copy.configured
+        host, configured = self._last_backups(), self._copy.settings.configured
         return [] if host is None or configured is None else host.under_former_names(configured)
 
     def _former_breaks(self) -> list[Finding]:

@@ -34,14 +34,11 @@ from backstay.backups.agent.repository_state import (
     with_comparisons,
 )
 from backstay.backups.agent.scheduled_retention import RetentionResult, mark, merge, recall, sweep
-from backstay.backups.archive.root_backup import expect_archive
-from backstay.backups.create import create as create_backup
-from backstay.backups.create.continuity import CountsSince, recorded_counts, unheld_break
-from backstay.backups.create.create import BackupOptions
+from backstay.backups.create.continuity import recorded_counts, unheld_break
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.create.renamed_clusters import retire_former_names
+from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.backups.restore.verify import Drill, RepositoryVerification, store_verification, verify
-from backstay.backups.retention.object_lock import extend, lock, lock_earlier, lock_merged
+from backstay.backups.retention.object_lock import extend, lock_earlier, lock_merged
 from backstay.backups.retention.other_copies import Opened, held_elsewhere
 from backstay.backups.retention.policy_check import disputed_points, marks_of, overdue_points
 from backstay.blobs.capability_probe import lifecycle_findings
@@ -51,7 +48,6 @@ from backstay.history.breaks import with_evidence
 from backstay.history.key_loss import KeyCount
 from backstay.history.retained import gap_findings, released_backups
 from backstay.history.spares import lineages_of_spares
-from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.verification import Checked, due, oldest
@@ -78,7 +74,6 @@ from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTOR
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import outcome
-from backstay.snapshot.opened import open_file
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.plural import counted
@@ -108,30 +103,27 @@ class Tools:
 class RepositoryCopy:
     """A configured copy.
 
-    `opened` opens the repository, with or without identities. No point stays unverified for longer than `within`. With `lock`,
-    objects are locked for as long as `retention` may need them. If there are `others`, a point is deleted only if one of these
-    repositories has it too, or if it is older than `promised`.
+    `opened` opens the repository, with or without identities. No point stays unverified for longer than `within`. If there are
+    `others`, a point is deleted only if one of these repositories has it too, or if it is older than `promised`.
     """
 
     name: str
     place: CopyStorage
-    cluster: str
+    settings: BackupSettings
     retention: Policy
     within: timedelta
     opened: Callable[[], AbstractContextManager[Repository]]
     state_of: Callable[[Repository], WriterState]
     tools: Tools
-    lock: bool = False
     others: tuple[Opened, ...] = ()
     promised: timedelta = timedelta(0)
-    has_archive: bool = False
     documents: Documents | None = None
     """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
-    max_key_loss: float = MAX_KEY_LOSS
-    counts_elsewhere: CountsSince = lambda _: ()
-    """The counts of keys in the other copies of the cluster."""
-    configured: Collection[str] | None = None
-    """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
+
+    @property
+    def cluster(self) -> str:
+        """The name of the cluster."""
+        return self.settings.cluster
 
     @contextmanager
     def open(self) -> Iterator[OpenRepositoryCopy]:
@@ -165,11 +157,8 @@ class OpenRepositoryCopy:
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
         copy = self._copy
-        former = (
-            ()
-            if copy.configured is None
-            else self._state.last_backups(copy.cluster).under_former_names(copy.configured)
-        )
+        configured = copy.settings.configured
+        former = () if configured is None else self._state.last_backups(copy.cluster).under_former_names(configured)
         clusters = (*(last.cluster for last in former), copy.cluster)
         findings = [found for cluster in clusters for found in break_findings(self._repository, copy.name, cluster)]
         if unheld := unheld_break(self._repository, self._state, self._copy.cluster):
@@ -185,46 +174,19 @@ class OpenRepositoryCopy:
         return list(recorded_counts(self._repository, self._state, self._copy.cluster, since))
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
+        from backstay.backups.create.create import BackupTarget, create_backup
+
         tools = self._copy.tools
-        self._state.pin(self._repository.description.root)
-        if self._copy.has_archive:
-            expect_archive(self._state.directory, self._copy.cluster)
-        with open_file(source.path) as store:
-            report = create_backup.run(
-                self._repository,
-                store,
-                BackupOptions(
-                    self._copy.cluster,
-                    source.described,
-                    max_key_loss=self._copy.max_key_loss,
-                    companions=source.companions,
-                    counts_elsewhere=self._copy.counts_elsewhere,
-                ),
-                self._state,
-                clock=tools.clock,
-                entropy=tools.entropy,
-                spill=source.scratch,
-                progress=SilentProgress(),
-                proven=source.saved.hash_kv,
-                taken=taken,
-                computing=source.computing,
-            )
-        if (configured := self._copy.configured) is not None:
-            cluster, limit = self._copy.cluster, self._copy.max_key_loss
-            retire_former_names(
-                self._repository, self._state, cluster, configured, max_key_loss=limit, entropy=tools.entropy
-            )
+        target = BackupTarget(self._repository, self._state, self._copy.settings, tools.clock, tools.entropy)
+        report = create_backup(target, source, BackupOptions(taken=taken), SilentProgress())
         breaks = with_evidence(self.breaks(), report.broken)
         base = report.point.base_reason
         note = f"a full backup, because {base}" if base else ""
-        lock_findings: tuple[Finding, ...] = ()
-        if self._copy.lock:
-            lock_findings = lock(self._repository, report.point.manifest, report.point.new_runs, self._copy.retention)
         return Stored(
             point=report.point.manifest.id,
             bytes=report.point.new_bytes,
             note=note,
-            findings=(*source.findings, *report.findings, *lock_findings, *breaks, *self._gaps()),
+            findings=(*report.findings, *breaks, *self._gaps()),
             needs_check=self._has_reported_damage(),
         )
 
@@ -398,7 +360,7 @@ class OpenRepositoryCopy:
             epoch=self._state.epoch(self._repository, now, tools.entropy),
             state=self._state,
         )
-        if merged.count and self._copy.lock:
+        if merged.count and self._copy.settings.lock:
             after = self._points(read_catalogue(self._repository))
             lock_findings += lock_merged(self._repository, after, points, self._copy.retention, now=now)
         swept = self._sweep(catalogue, key)
@@ -565,7 +527,7 @@ class OpenRepositoryCopy:
         return held_elsewhere(own, others, promised=self._copy.promised) if others else None
 
     def _extend_locks(self, points: Sequence[Manifest], now: datetime) -> tuple[Finding, ...]:
-        if not self._copy.lock:
+        if not self._copy.settings.lock:
             return ()
         failures = lock_earlier(self._repository, points, self._copy.retention, now=now)
         return extend(self._repository, points, self._copy.retention, now=now) or failures

@@ -9,18 +9,17 @@ from __future__ import annotations
 import random
 
 from backstay.backups.agent.repository_destination import Tools
-from backstay.backups.create import create as create_backup
-from backstay.backups.create.create import BackupOptions
+from backstay.backups.create.create import BackupTarget, create_backup
 from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.init import InitOptions, found
 from backstay.backups.create.live_snapshot import ReadCluster
+from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.backups.restore.restore import RestoredPoint, plan_restore, restore
 from backstay.blobs.local import LocalStore
 from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import open_repository
-from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 
 _NAME = "test"
@@ -41,19 +40,9 @@ def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
         random_source=random.Random(),
     )
     repository = open_repository(store, (operator,))
-    with open_file(source.path) as opened:
-        report = create_backup.run(
-            repository,
-            opened,
-            BackupOptions(_NAME, source.described),
-            WriterState(directory / "state", repository.id, disk, made.writer),
-            clock=tools.clock,
-            entropy=tools.entropy,
-            spill=source.scratch,
-            progress=SilentProgress(),
-            proven=source.saved.hash_kv,
-            computing=source.computing,
-        )
+    state = WriterState(directory / "state", repository.id, disk, made.writer)
+    target = BackupTarget(repository, state, BackupSettings(_NAME), tools.clock, tools.entropy)
+    report = create_backup(target, source, BackupOptions(), SilentProgress())
     point = PointReader(repository, report.point.manifest)
     return restore(
         point,

@@ -308,11 +308,12 @@ class ClusterStatus:
 
     @property
     def troubles(self) -> tuple[Finding, ...]:
-        """The findings that rule out OK, the most urgent first."""
+        """The findings that rule out OK, the most urgent first. A storage that was not read may explain the others."""
 
-        def urgency(finding: Finding) -> tuple[bool, Severity, bool]:
+        def urgency(finding: Finding) -> tuple[bool, bool, Severity, bool]:
             is_loss = finding.code == HISTORY_BREAK.code and not isinstance(finding, Suspicion)
-            return is_loss, finding.severity, finding.code in (HISTORY_BREAK.code, ATTEMPT_FAILED.code)
+            is_unread = finding.code in (COPY_TAMPERED.code, COPY_UNREACHABLE.code)
+            return is_loss, is_unread, finding.severity, finding.code in (HISTORY_BREAK.code, ATTEMPT_FAILED.code)
 
         troubles = (finding for finding in self.findings if finding.severity > Severity.NOTE)
         return tuple(sorted(troubles, key=urgency, reverse=True))
@@ -467,7 +468,7 @@ def _storage_findings(status: ClusterStatus) -> list[Finding]:
 
 
 def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
-    if not status.missing:
+    if not status.missing or any(copy.state is None for copy in status.copies):  # an unread one may be up to date
         return []
     if len(status.copies) < ENOUGH_COPIES:  # backstay.toml promises no second one
         return [_as_note_if(COPIES_MISSING.at(status.cluster, "there is only one repository"), is_advice=True)]
@@ -571,7 +572,7 @@ def _copy_findings(
         tampered = copy.failure.kind.exit_status in (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
         if tampered:
             return [COPY_TAMPERED.at(copy.name, str(copy.failure))]
-        return [COPY_UNREACHABLE.at(copy.name, str(copy.failure), remedy=_absence_remedy(copy))]
+        return [COPY_UNREACHABLE.at(copy.name, f"not read: {copy.failure}", remedy=_absence_remedy(copy))]
     state = copy.state
     assert state is not None
     found = [*state.gaps, *(future_finding(copy.name, f"the backup {name}", time, now) for name, time in state.future)]
@@ -643,6 +644,8 @@ def _rpo_findings(status: ClusterStatus) -> list[Finding]:
     what = f"the writes of {span_text(lost)} would be lost"
     if lost <= rpo:
         what = f"only the archive has the writes of the last {span_text(age)}"
+    if unread := [copy.name for copy in status.copies if copy.state is None]:
+        what = f"without {' and '.join(unread)}, {what}"
     remedy = advice(_RUN_OR_RETIRE) if status.promised is None else ""
     return [RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(rpo)}", remedy=remedy)]
 

@@ -15,7 +15,6 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.archive.base_backup import make_base
 from backstay.backups.archive.batch_writer import Cutter
 from backstay.backups.archive.daily_backup import DailyBackups
 from backstay.backups.archive.follower import Follower, FollowerStatus, Intervals
@@ -24,14 +23,16 @@ from backstay.backups.archive.root_backup import archive_directory, newest_root
 from backstay.backups.archive.spool import MOST_BYTES, Spool
 from backstay.backups.archive.trust import refresh_trust
 from backstay.backups.archive.uploader import Sender
-from backstay.backups.create.create import trusted_key
+from backstay.backups.create.create import BackupTarget, create_backup, trusted_key
 from backstay.backups.create.host_state import WriterState, lock_file
+from backstay.backups.create.live_snapshot import read_cluster
+from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.durable import translated
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry import SilentProgress
 
 _RENEWED_AFTER = 3600.0
 _RETRIES_BEFORE_RENEWAL = 30
@@ -43,13 +44,12 @@ _ASKED_AGAIN_AFTER = 300.0
 class ArchiveJob:
     """One cluster, and the repository for its archive. `opened` opens it, and `state_of` returns the state of this host."""
 
-    cluster: str
+    settings: BackupSettings
     opened: Callable[[], AbstractContextManager[Repository]]
     state_of: Callable[[Repository], WriterState]
     options: ConnectionOptions
     scratch: Path
     intervals: Intervals | None = None
-    max_key_loss: float = MAX_KEY_LOSS
 
 
 def keep_archive(
@@ -91,26 +91,25 @@ class _Backups:
 
     def make_base(self, differs: str) -> None:
         """Make a backup while the follower waits for it."""
-        is_first = newest_root(archive_directory(self.state.directory, self.job.cluster)) is None
-        (self.began if is_first and self.began else self.backed_up)(self._make(differs, waits_for_archive=False))
+        is_first = newest_root(archive_directory(self.state.directory, self.job.settings.cluster)) is None
+        made = self._make(BackupOptions(differs=differs, waits_for_archive=False))
+        (self.began if is_first and self.began else self.backed_up)(made)
 
     def make_beside(self, follower: Follower) -> None:
         """Make a backup that takes over the batches of the running `follower`."""
-        is_needed = follower.has_lost_batch()
-        if is_needed:
+        if follower.has_lost_batch():
             self.state.end_epoch()  # the lost file may be a slot of today's key, which the last backup needs too
-        made = self._make("", waits_for_archive=True, is_full=is_needed)
-        if is_needed:
-            self.backed_up(made)
+            self.backed_up(self._make(BackupOptions(full_because="the storage has lost a file of the archive")))
+        else:
+            self._make(BackupOptions())
 
-    def _make(self, differs: str, *, waits_for_archive: bool, is_full: bool = False) -> str:
+    def _make(self, options: BackupOptions) -> str:
         refresh_trust(self.repository)
-        made = make_base(
-            self.repository, self.state, self.job.cluster, self.job.options, clock=self.clock, entropy=self.entropy,
-            scratch=self.job.scratch, differs=differs, waits_for_archive=waits_for_archive, is_full=is_full,
-            max_key_loss=self.job.max_key_loss,
-        )  # fmt: skip
-        return made.point.manifest.id
+        trusted_key(self.repository, self.state)  # first, because reading the cluster may take minutes
+        target = BackupTarget(self.repository, self.state, self.job.settings, self.clock, self.entropy)
+        options = replace(options, taken=self.clock.now())
+        with read_cluster(self.job.options, self.job.scratch, clock=self.clock, progress=SilentProgress()) as source:
+            return create_backup(target, source, options, SilentProgress()).point.manifest.id
 
 
 def _follow(
@@ -127,7 +126,7 @@ def _follow(
     renewal = _Renewal(job, backups.clock, is_stopped)
     with (
         opened_follower(
-            repository, state, job.cluster, members, backups.make_base,
+            repository, state, job.settings.cluster, members, backups.make_base,
             clock=backups.clock, entropy=backups.entropy, spill=job.scratch, intervals=intervals,
         ) as follower,
         DailyBackups(follower.wants_backup, partial(backups.make_beside, follower), intervals) as daily,

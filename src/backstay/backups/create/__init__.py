@@ -1,7 +1,7 @@
 """Makes backups in a repository.
 
 init             creates a repository
-create           makes one backup
+create           makes one backup, with its `settings`
 live_snapshot    reads a running cluster
 changed_records  finds the records to keep
 host_state       the files that this host needs for the next backup

@@ -1,32 +1,32 @@
-"""Makes one backup of a store, in five steps.
+"""Makes one backup in a repository, for `run`, `backup`, `repair`, `recover` and the archive.
 
-    inspect   check structure, records and HashKV; refuse an unsound store
-    compute   find the records to keep and their digests; build and hash the canonical file, without writing it (`computing`)
-    commit    write the runs and the manifest (`repository.writing`)
-    hold      keep the backup before this one, if this one does not continue it (`comparison`)
-    remember  store the memory of this point, which makes the next backup incremental
-
-Called by `backstay backup` with a store on disk: a snapshot that was just saved, an older file, or a data directory.
+inspect   check structure, records and HashKV; refuse an unsound store
+compute   find the records to keep and their digests; build and hash the canonical file, without writing it (`changed_records`)
+commit    write the runs, the companions and the manifest (`repository.points.writer`)
+hold      keep the backup before this one, if this one does not continue it (`comparison`)
+remember  store the memory of this point, which makes the next backup incremental
+lock      let the storage refuse to delete the new objects
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping
-from contextlib import ExitStack
-from dataclasses import field
+from dataclasses import replace
 from datetime import datetime
 from itertools import pairwise
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.archive.root_backup import archive_directory, put_root
+from backstay.backups.archive.root_backup import archive_directory, expect_archive, put_root
 from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
-from backstay.backups.create.changed_records import Computing
 from backstay.backups.create.comparison import BACKUP_NOT_REMEMBERED, Comparer
-from backstay.backups.create.continuity import CountsSince, first_lineage
+from backstay.backups.create.continuity import first_lineage
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.live_snapshot import BackupSource, ReadCluster
 from backstay.backups.create.recovery_entries import recovery_entries
+from backstay.backups.create.renamed_clusters import retire_former_names
+from backstay.backups.create.settings import BackupOptions, BackupSettings
+from backstay.backups.retention.object_lock import lock
 from backstay.blobs.capability_probe import require_writable
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
@@ -37,10 +37,9 @@ from backstay.errors.suggest import advice
 from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Buffer, Leaf
 from backstay.formats.encryption_metadata import decode_sealing_note
-from backstay.formats.hashkv import CURRENT_RULE, HashKV
+from backstay.formats.hashkv import CURRENT_RULE
 from backstay.history.breaks import Break
 from backstay.history.last_backups import LastBackup
-from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository import compression, object_names
 from backstay.repository.compression import BASE_LEVEL, pack
 from backstay.repository.lineage.commit import require_seen
@@ -48,7 +47,7 @@ from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
-from backstay.repository.points.incremental import BaseRule, newest_lineage
+from backstay.repository.points.incremental import newest_lineage
 from backstay.repository.points.store_keys import with_store_keys
 from backstay.repository.points.writer import back_up
 from backstay.repository.record.events import record_backup
@@ -80,22 +79,6 @@ _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
 
 
 @dataclass(frozen=True, slots=True)
-class BackupOptions:
-    """The options of a backup. `source` describes where the store came from, and is stored with the point."""
-
-    cluster: str
-    source: Mapping[str, str]
-    tags: tuple[str, ...] = ()
-    rule: BaseRule = field(default_factory=lambda: BaseRule(is_readable=True))
-    companions: CompanionSet | None = None
-    max_key_loss: float = MAX_KEY_LOSS
-    began: datetime | None = None
-    """When the reading of a running etcd began, if that is not the time of the point."""
-    counts_elsewhere: CountsSince = lambda _: ()
-    """The counts of keys that the other repositories of the cluster have recorded."""
-
-
-@dataclass(frozen=True, slots=True)
 class BackupReport:
     """The new point, the duration, and the findings. `broken` is the break between the last backup and this one."""
 
@@ -119,17 +102,18 @@ class BackupPlan:
     findings: tuple[Finding, ...]
 
 
-def plan(
-    store: OpenedStore, options: BackupOptions, state: WriterState, *, clock: Clock, progress: Progress
+def plan_backup(
+    source: BackupSource, cluster: str, state: WriterState, now: datetime, progress: Progress
 ) -> BackupPlan:
-    """Predict what `run` would do with this store; writes nothing. Raises `SOURCE_UNSOUND`, `STATE_UNUSABLE`."""
-    inspection, found = examine(store, progress)
-    memory = state.memory(options.cluster)
+    """Predict what `create_backup` would do; writes nothing. Raises `SOURCE_UNSOUND`, `STATE_UNUSABLE`."""
+    with source.open() as store:
+        inspection, found = examine(store, progress)
+    memory = state.memory(cluster)
     reason = "this host has no record of an earlier backup"
     if memory is not None:
-        reason = options.rule.reason(memory, clock.now())
+        reason = BackupOptions().rule.reason(memory, now)
     return BackupPlan(
-        options.cluster,
+        cluster,
         inspection.current_revision,
         inspection.compact_revision,
         inspection.records.key_count,
@@ -140,78 +124,91 @@ def plan(
     )
 
 
-def run(
-    repository: Repository,
-    store: OpenedStore,
-    options: BackupOptions,
-    state: WriterState,
-    *,
-    clock: Clock,
-    entropy: Entropy,
-    spill: Path,
-    progress: Progress,
-    proven: HashKV | None = None,
-    taken: datetime | None = None,
-    computing: Computing | None = None,
-    waits_for_archive: bool = True,
-    differs: str = "",
+@dataclass(frozen=True, slots=True)
+class BackupTarget:
+    """An open repository, with this host's state of it and the settings of one cluster."""
+
+    repository: Repository
+    state: WriterState
+    settings: BackupSettings
+    clock: Clock
+    entropy: Entropy
+
+
+def create_backup(
+    target: BackupTarget, source: BackupSource, options: BackupOptions, progress: Progress
 ) -> BackupReport:
-    """Make a point of `store`. If `save` has just proven the store, `proven` is its HashKV, and the store is not inspected again.
+    """Make a point of `source`. If an archive follows the cluster on this host, the point gets every record since the last one.
 
-    `taken` is the time at which the source was read, and becomes the time of the point; the default is now. `computing` is shared
-    if the same source is backed up to several repositories. If an archive follows the cluster on this host, the point gets every
-    record since the last point; `waits_for_archive` is false for the backup from which the archive begins.
-
-    Raises `SOURCE_UNSOUND`, `SIGNING_KEY_INVALID`, `STATE_UNUSABLE`, `TARGET_FULL`, the errors of `repository.writing.back_up`,
-    and `FormatError` for a file that changed while it was read.
+    Raises `SOURCE_UNSOUND`, `SIGNING_KEY_INVALID`, `STATE_UNUSABLE`, `TARGET_FULL`, the errors of `back_up`, and `FormatError`
+    for a file that changed while it was read.
     """
-    began = clock.monotonic()
-    require_cluster(options.cluster)
+    repository, state, settings = target.repository, target.state, target.settings
+    require_cluster(settings.cluster)
+    state.pin(repository.description.root)
     state.see_trust(repository)
+    if settings.has_archive:
+        expect_archive(state.directory, settings.cluster)
+    with source.open() as store:
+        report = _commit(target, source, store, options, progress)
+    retire_former_names(repository, state, settings, target.entropy)
+    if settings.lock is None:
+        return report
+    unlocked = lock(repository, report.point.manifest, report.point.new_runs, settings.lock)
+    return replace(report, findings=(*report.findings, *unlocked))
+
+
+def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> HashFacts:
+    """The HashKV of a sound store. A snapshot that `save` has just proven is not inspected again."""
+    if isinstance(source, ReadCluster):
+        refuse_too_large(store)
+        proven = source.saved.hash_kv or examine(store, progress)[0].hash_kv
+    else:
+        if not store.path.is_dir():  # `begin` does not read the log of a data directory
+            source.computing.begin(store.place)
+        inspection, _ = examine(store, progress, classifies=True)
+        source.computing.learn(inspection.classification)
+        proven = inspection.hash_kv
+    if proven is None:
+        raise errors.SOURCE_UNSOUND.error(
+            "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so no backup was made",
+            where=shown(store.path),
+        )
+    return HashFacts(proven.hash, proven.revision, proven.compact_revision)
+
+
+def _commit(
+    target: BackupTarget, source: BackupSource, store: OpenedStore, options: BackupOptions, progress: Progress
+) -> BackupReport:
+    repository, state, settings = target.repository, target.state, target.settings
+    cluster, clock, entropy = settings.cluster, target.clock, target.entropy
+    began = clock.monotonic()
     key = trusted_key(repository, state)
-    found: tuple[Finding, ...] = ()
-    with ExitStack() as stack:
-        computing = computing or stack.enter_context(Computing())
-        if proven is None:
-            if not store.path.is_dir():  # `begin` does not read the log of a data directory
-                computing.begin(store.place)
-            inspection, found = examine(store, progress, classifies=True)
-            computing.learn(inspection.classification)
-            proven = inspection.hash_kv
-        else:
-            refuse_too_large(store)
-        if proven is None:
-            raise errors.SOURCE_UNSOUND.error(
-                "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so no backup was made",
-                where=shown(store.path),
-            )
-        progress.begin("computing the file", None)
-        if native.absent is None:
-            computing.fingerprint(store)  # while a thread still builds the file
-        classification, built = computing.of(store)
-        fingerprint = computing.fingerprint(store)
-    hash_kv = HashFacts(proven.hash, proven.revision, proven.compact_revision)
-    now = taken if taken is not None else clock.now()
-    archive = archive_directory(state.directory, options.cluster)
-    memory = state.memory(options.cluster)
+    companions, left_out = settings.read_companions()
+    hash_kv = _prove(source, store, progress)
+    progress.begin("computing the file", None)
+    if native.absent is None:
+        source.computing.fingerprint(store)  # while a thread still builds the file
+    classification, built = source.computing.of(store)
+    fingerprint = source.computing.fingerprint(store)
+    now = options.taken or clock.now()
+    memory = state.memory(cluster)
     if memory is None or options.rule.reason(memory, now):
-        require_room_for_base(store.database.buffer, built.size, spill, repository.store.location)
-    cluster_id = options.source.get("cluster", "")
-    remembered = state.last_backups(options.cluster).read()
+        require_room_for_base(store.database.buffer, built.size, source.scratch, repository.store.location)
+    cluster_id = source.described.get("cluster", "")
+    remembered = state.last_backups(cluster).read()
     new = LastBackup(
         id="",
         name="",
-        cluster=options.cluster,
+        cluster=cluster,
         location=repository.store.location,
         time=now,
         members=members_of(store),
         state=fingerprint,
         cluster_id=cluster_id,
-        endpoint=options.source.get("endpoint", ""),
+        endpoint=source.described.get("endpoint", ""),
     )
-    comparer = Comparer(
-        repository, state, options.cluster, options.max_key_loss, clock, entropy, options.counts_elsewhere
-    )
+    comparer = Comparer(repository, state, cluster, settings.max_key_loss, clock, entropy, settings.counts_elsewhere)
     compared = comparer.begin(new, memory, options.began or now)
     continuity = compared.continuity
     if memory is not None and compared.adopted_lineage not in ("", memory.lineage):
@@ -220,35 +217,29 @@ def run(
     if memory is None and continuity.differs:  # an emptied etcd has the cluster id of the history that it has left
         lineage = continuity.lineage or lineage_id(entropy(8), cluster_id)
     elif memory is None:
-        lineage = first_lineage(repository, fingerprint, options.cluster, cluster_id, entropy)
-    committed = back_up(
-        repository,
-        store,
-        classification,
-        BackupDraft(
-            options.cluster,
-            FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
-            hash_kv,
-            with_store_keys(options.source, _store_keys(store)),
-            options.tags,
-            None
-            if options.companions is None
-            else CompanionsDraft(options.companions, state.companions(options.cluster)),
-            lineage=lineage,
-            differs=differs or continuity.differs,
-            next_lineage=continuity.lineage,
-            comparison=compared.comparison,
-            archived=SpooledHistory(archive, repository, clock, PATIENCE_SECONDS if waits_for_archive else 0.0),
-        ),
-        memory,
-        Writer(key, state.epoch(repository, now, entropy), now, entropy, spill, progress, options.rule),
+        lineage = first_lineage(repository, fingerprint, cluster, cluster_id, entropy)
+    patience = PATIENCE_SECONDS if options.waits_for_archive else 0.0
+    draft = BackupDraft(
+        cluster,
+        FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
+        hash_kv,
+        with_store_keys(source.described, _store_keys(store)),
+        options.tags,
+        None if companions is None else CompanionsDraft(companions, state.companions(cluster)),
+        lineage=lineage,
+        differs=options.differs or continuity.differs,
+        next_lineage=continuity.lineage,
+        comparison=compared.comparison,
+        archived=SpooledHistory(archive_directory(state.directory, cluster), repository, clock, patience),
     )
+    writer = Writer(key, state.epoch(repository, now, entropy), now, entropy, source.scratch, progress, options.rule)
+    committed = back_up(repository, store, classification, draft, memory, writer)
     memory = None  # free the old memory before the new one is stored: with millions of records, each is large
     comparer.finish(compared, committed.manifest)
-    forgotten = _remember(state, committed, options, entropy)
+    forgotten = _remember(state, committed, companions, entropy)
     _tell_archive(state, committed, store)
     unstored = {finding.code: finding for finding in (*comparer.findings, *forgotten)}
-    findings = (*found, *_missing_slots(repository, committed.manifest), *unstored.values())
+    findings = (*left_out, *_missing_slots(repository, committed.manifest), *unstored.values())
     seconds = clock.monotonic() - began
     recoveries = recovery_entries(repository, committed.manifest, fingerprint, remembered)
     record_backup(
@@ -264,16 +255,16 @@ def _store_keys(store: OpenedStore) -> tuple[str, ...]:
 
 
 def _remember(
-    state: WriterState, committed: CommittedPoint, options: BackupOptions, entropy: Entropy
+    state: WriterState, committed: CommittedPoint, companions: CompanionSet | None, entropy: Entropy
 ) -> tuple[Finding, ...]:
     """Remember a point. A failure is only a finding: as an error, it would make the host repeat the backup again and again."""
     try:
         state.see(committed.manifest)
         state.remember(committed.memory)
         for run in committed.manifest.of_kind(ObjectClass.COMPANIONS):
-            if options.companions is not None:
-                stored = StoredCompanions(options.companions.digest, committed.memory.base.name, run)
-                state.remember_companions(options.cluster, stored, entropy)
+            if companions is not None:
+                stored = StoredCompanions(companions.digest, committed.memory.base.name, run)
+                state.remember_companions(committed.manifest.cluster, stored, entropy)
     except errors.BackstayError as problem:
         return (BACKUP_NOT_REMEMBERED.at(committed.manifest.id, str(problem)),)
     return ()
@@ -317,7 +308,7 @@ def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
 
 
 def require_ready(repository: Repository, state: WriterState, cluster: str) -> None:
-    """Make the checks of `run` that need no snapshot, and try to write. Raises the error with which the next backup would fail."""
+    """Make the checks that need no snapshot, and try to write. Raises the error with which the next backup would fail."""
     state.see_trust(repository)
     trusted_key(repository, state)
     if (memory := state.memory(cluster)) is None:

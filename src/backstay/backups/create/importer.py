@@ -6,7 +6,7 @@
 If a file continues the history of the previous file, only new records are stored; otherwise a new lineage begins. Imported
 points never come between existing ones: older files get a separate lineage. An import can be repeated: it skips a file if
 the cluster has a point with the same time, even a marked one. If a sweep has deleted the point, the file is imported again.
-An import does not change the state of this host. If two imports run at once, one ends with an error (`others`).
+An import does not change the state of this host. If two imports run at once, one ends with an error.
 """
 
 from __future__ import annotations

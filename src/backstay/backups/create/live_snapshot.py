@@ -1,31 +1,29 @@
-"""Reads a running cluster for `backup` and `run`: saves a proven snapshot, and describes the member that was read."""
+"""The sources of a backup: a proven snapshot of a running cluster, or a store that the user has named."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import field
 from pathlib import Path
+from typing import TypeAlias
 
 from backstay.backups.create.changed_records import Computing
-from backstay.durable import Disk, scratch_directory
-from backstay.errors.findings import Finding
+from backstay.durable import LocalDisk, scratch_directory
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.repository.points.companions import CompanionSet
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.save import SaveReport, saved_without_name
-from backstay.snapshot.save.member_choice import ChosenMember, running_source
+from backstay.snapshot.save.member_choice import running_source
 from backstay.telemetry import Progress
+from backstay.telemetry.details import tell_detail
 from backstay.text.values import hex_id
 
 
 @dataclass(frozen=True, slots=True)
 class ReadCluster:
-    """A snapshot at `path`. `scratch` is a directory for temporary files, which is deleted with the snapshot.
-
-    `companions` are files of the host that are stored with the snapshot. `findings` report files that could not be read.
-    """
+    """A snapshot at `path`. `scratch` is a directory for temporary files, which is deleted with the snapshot."""
 
     path: Path
     saved: SaveReport
@@ -33,87 +31,55 @@ class ReadCluster:
     scratch: Path
     computing: Computing = field(default_factory=Computing)
     """Computes the facts that every repository needs, once."""
-    companions: CompanionSet | None = None
-    findings: tuple[Finding, ...] = ()
+
+    def open(self) -> AbstractContextManager[OpenedStore]:
+        """Open the snapshot. Each copy does so in its own thread."""
+        return open_file(self.path)
 
 
 @dataclass(frozen=True, slots=True)
-class CompanionOptions:
-    """Files of the host below `root` that are stored with each point: see `backup.companions`."""
+class NamedStore:
+    """An open snapshot file or data directory, which nobody has inspected yet. The other fields are as in `ReadCluster`."""
 
-    root: Path
-    wanted: tuple[str, ...]
-    recipients: tuple[str, ...]
+    store: OpenedStore
+    scratch: Path
+    computing: Computing
 
-    def collected(self) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
-        """Read the files. A missing one is only a finding: a backup without it is better than none."""
-        if not self.wanted:
-            return None, ()
-        from backstay.backups.companions.collect import collect_available
+    @property
+    def described(self) -> Mapping[str, str]:
+        """The description of the source that is stored with the backup."""
+        return {"kind": "directory" if self.store.path.is_dir() else "file", "name": self.store.path.name}
 
-        return collect_available(self.root, self.wanted, self.recipients)
+    def open(self) -> AbstractContextManager[OpenedStore]:
+        """The store."""
+        return nullcontext(self.store)
 
 
-@contextmanager
-def saved_cluster(
-    options: ConnectionOptions,
-    directory: Path,
-    *,
-    disk: Disk,
-    clock: Clock,
-    progress: Progress,
-    computing: Computing | None,
-    chosen: Callable[[ChosenMember], None] = lambda _: None,
-) -> Iterator[tuple[SaveReport, Mapping[str, str]]]:
-    """Save a snapshot as a nameless file in `directory`, and describe its source. The connection is closed before the block begins.
-
-    `chosen` is called with the member that is read. `computing` gets the snapshot; only a dry run passes None. Raises the errors
-    of choosing a member and of saving.
-    """
-    with ExitStack() as stack:
-        with running_source(options, clock=clock, with_others=True) as member:
-            chosen(member)
-            saved = stack.enter_context(
-                saved_without_name(
-                    directory, member.source, disk=disk, clock=clock, progress=progress,
-                    beside=None if computing is None else computing.begin,
-                )
-            )  # fmt: skip
-            if computing is not None:
-                computing.learn(saved.classification)
-            cluster_id = member.status.header.cluster_id
-        yield (
-            saved,
-            {
-                "kind": "etcd",
-                "endpoint": saved.endpoint,
-                "member": hex_id(saved.member_id),
-                "cluster": hex_id(cluster_id),
-                "version": saved.etcd_version,
-            },
-        )
+BackupSource: TypeAlias = ReadCluster | NamedStore
 
 
 @contextmanager
 def read_cluster(
-    options: ConnectionOptions,
-    parent: Path,
-    *,
-    disk: Disk,
-    clock: Clock,
-    progress: Progress,
-    companions: CompanionOptions | None = None,
+    options: ConnectionOptions, parent: Path, *, clock: Clock, progress: Progress
 ) -> Iterator[ReadCluster]:
-    """Save a snapshot for several copies. Raises as `saved_cluster` does.
+    """Save a snapshot, and close the connection. Raises the errors of choosing a member and of saving.
 
     The snapshot is on the disk of `parent`, unencrypted. The file has no name, so it disappears with this process.
     """
-    with (
-        scratch_directory(parent) as directory,
-        Computing() as computing,
-        saved_cluster(
-            options, directory, disk=disk, clock=clock, progress=progress, computing=computing
-        ) as (saved, described),
-    ):  # fmt: skip
-        found, findings = companions.collected() if companions is not None else (None, ())
-        yield ReadCluster(saved.path, saved, described, directory, computing, found, findings)
+    with scratch_directory(parent) as directory, Computing() as computing, ExitStack() as stack:
+        with running_source(options, clock=clock, with_others=True) as member:
+            tell_detail(member.why)
+            saved = stack.enter_context(
+                saved_without_name(
+                    directory, member.source, disk=LocalDisk(), clock=clock, progress=progress, beside=computing.begin
+                )
+            )
+        computing.learn(saved.classification)
+        described = {
+            "kind": "etcd",
+            "endpoint": saved.endpoint,
+            "member": hex_id(saved.member_id),
+            "cluster": hex_id(member.status.header.cluster_id),
+            "version": saved.etcd_version,
+        }
+        yield ReadCluster(saved.path, saved, described, directory, computing)

@@ -7,10 +7,10 @@ at the time of the renaming would go unnoticed.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection
 
 from backstay import errors
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.settings import BackupSettings
 from backstay.history.breaks import find_break
 from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -22,20 +22,15 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.break_holds import open_breaks, put_break_hold
 
 
-def retire_former_names(
-    repository: Repository,
-    state: WriterState,
-    cluster: str,
-    configured: Collection[str],
-    *,
-    max_key_loss: float,
-    entropy: Entropy,
-) -> None:
-    """Compare the new backup of `cluster` with the last one under each former name, and end the promise to that name.
+def retire_former_names(repository: Repository, state: WriterState, settings: BackupSettings, entropy: Entropy) -> None:
+    """Compare the new backup of a cluster with the last one under each former name, and end the promise to that name.
 
     After an error, the next backup tries again.
     """
-    for last in state.last_backups(cluster).under_former_names(configured):
+    if settings.configured is None:
+        return
+    cluster = settings.cluster
+    for last in state.last_backups(cluster).under_former_names(settings.configured):
         with contextlib.suppress(errors.BackstayError):
             catalogue, key = read_catalogue(repository), state.signing_key()
             point = next((point for point in catalogue.points if point.id == last.id), None)
@@ -48,7 +43,7 @@ def retire_former_names(
                 new = state.last_backups(cluster).read()[-1]
                 if not is_alias and not record(repository, last.cluster, [retirement(new.time, cluster)], key):
                     continue
-                if broken := find_break(new.fingerprint(), last.fingerprint(), last.id, max_key_loss):
+                if broken := find_break(new.fingerprint(), last.fingerprint(), last.id, settings.max_key_loss):
                     put_break_hold(repository, [point], broken.kind, key, now=new.time, entropy=entropy)
                     continue
                 put_release(repository, Release(new.time, (last.id,), compared_with=new.id), key, entropy)

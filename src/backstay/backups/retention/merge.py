@@ -2,7 +2,7 @@
 
     1  find rows: consecutive state runs, of which only the last is the end of a remaining point
     (`policy.retention.merge_candidates`)
-    2  merge each row, store the new run, and read it back (`repository.retention.rows`)
+    2  merge each row, store the new run, and read it back (`repository.retention.run_merge`)
     3  read all records of the newest and the oldest point that would use the new runs, and compare every digest
     4  name the rows of a lineage in one commit; a sweep deletes the replaced runs after the grace period
 

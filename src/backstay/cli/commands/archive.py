@@ -17,18 +17,20 @@ from backstay.backups.archive.follower import FollowerStatus, Intervals
 from backstay.backups.archive.root_backup import archive_directory, newest_root
 from backstay.backups.archive.service import ArchiveJob, keep_archive
 from backstay.backups.archive.status_files import resent_text
-from backstay.cli.commands.backup import USUAL_CLUSTER
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import ask_password, chosen_file, connection_options
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import LogFormat
 from backstay.cli.output.tables import pairs
+from backstay.config.model import Cluster
 from backstay.config.parser import load
-from backstay.repository.lineage.manifest import require_cluster
-from backstay.resolve.clusters import host_root, reach_and_report
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.repository_names import configured_cluster, connection_to, named_cluster
+from backstay.resolve.manual_backup import BackupRequest, ManualBackup
+from backstay.resolve.recovery.login import configured_connection
+from backstay.resolve.repository_names import named_cluster
 from backstay.telemetry import SilentProgress
 from backstay.text.values import size_text
 
@@ -86,13 +88,9 @@ def command(
     if not call.location:
         _keep_configured(call, cluster, scale, connection, scratch, stopped)
         return
-    if cluster:
-        require_cluster(cluster)
-    configured = configured_cluster(call.access.named, cluster)
-    if configured is not None:
-        cluster, connection = configured.name, connection_to(configured, connection)
-    cluster = cluster or USUAL_CLUSTER
-    options = reach_and_report(ask_password(connection), call.reporting, root=host_root(call.environment)).options
+    request = BackupRequest(location=call.location, cluster=cluster, connection=connection, ask_password=ask_password)
+    backup = ManualBackup(request, call.access, call.reporting)
+    cluster, options = backup.settings.cluster, backup.reach()
     if call.dry_run:
         with call.opened() as opened:
             root = newest_root(archive_directory(call.state(opened).directory, cluster))
@@ -101,9 +99,8 @@ def command(
         return
     _stop_by_signals(stopped)
     reports = _Reports(call, cluster)
-    job = ArchiveJob(cluster, call.opened, call.state, options, call.access.scratch(scratch), Intervals().faster(scale))
-    if configured is not None:
-        job = replace(job, max_key_loss=configured.max_key_loss)
+    intervals = Intervals().faster(scale)
+    job = ArchiveJob(backup.settings, call.opened, call.state, options, call.access.scratch(scratch), intervals)
     keep_archive(
         job, stopped.is_set, clock=call.clock, entropy=os.urandom, report=reports.status, backed_up=reports.backup,
         began=reports.first_backup,
@@ -126,10 +123,10 @@ def _keep_configured(
     stopped: threading.Event,
 ) -> None:
     """Archive the clusters of the configuration until the command is stopped. Raises `USAGE` if no tier has an archive."""
-    from backstay.cli.commands.run.alerts import archive_alarm
-    from backstay.cli.commands.run.archive_threads import Archives, reached_options
-    from backstay.cli.commands.run.signing_keys import signing_keys
-    from backstay.resolve.destinations import Wiring, promised_to, usual_tools
+    from backstay.daemon.alerts import archive_alarm
+    from backstay.daemon.archive_threads import Archives
+    from backstay.daemon.signing_keys import signing_keys
+    from backstay.resolve.destinations import Wiring, promised_to
 
     file = chosen_file(call.access.config)
     configuration = load(file)
@@ -149,12 +146,17 @@ def _keep_configured(
         return
     access = call.access.of(configuration)
     keys = signing_keys((), access.environment)
-    wiring = Wiring(access, call.reporting, usual_tools(access, call.reporting, scratch), keys)
+    wiring = replace(Wiring.of(access, call.reporting, scratch), keys=keys)
+
+    def options_of(configured: Cluster) -> ConnectionOptions:
+        settings = configured_connection(configured, connection, access.environment)
+        return reach(ask_password(settings), root=access.root).options
+
     _stop_by_signals(stopped)
     with Archives(call.reporting, call.clock, scale=scale) as archives:
         for archived_cluster in archived:
             copies = wiring.copies(archived_cluster, promised_to(archived_cluster, scale))
-            reached = partial(reached_options, archived_cluster, connection, access)
+            reached = partial(options_of, archived_cluster)
             tell = archive_alarm(configuration, archived_cluster.name, access, call.reporting)
             archives.keep(archived_cluster.name, copies, reached, access.state_directory, tell)
         while not stopped.wait(1):

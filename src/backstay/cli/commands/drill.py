@@ -15,7 +15,7 @@ from backstay.backups.restore.drill_backup import drill_point
 from backstay.backups.restore.server_check import ServerAnswer
 from backstay.backups.restore.verify import Drill, verify
 from backstay.backups.restore.verify_levels import POINT_SEALED
-from backstay.cli.commands.verify import MEMBERS, store_fact
+from backstay.cli.commands.verify import MEMBERS
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import SourceArgument
 from backstay.cli.options.packed_snapshots import log_options
@@ -34,7 +34,7 @@ from backstay.repository.points.selection import choose_point
 from backstay.resolve.buckets import explain_address, local_snapshot
 from backstay.resolve.etcd_program import etcd_for_drills, unused_images
 from backstay.resolve.folders import chosen_snapshot, needs_choice
-from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.repositories import Access, opened_repository, store_fact
 from backstay.resolve.sources import chosen_point, find_repository, refuse_point
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level

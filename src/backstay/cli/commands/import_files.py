@@ -13,10 +13,10 @@ import click
 from backstay import errors
 from backstay.backups.create import importer
 from backstay.backups.create.importer import Fate, ImportFile, ImportOptions, ImportReport
+from backstay.backups.create.settings import USUAL_CLUSTER
 from backstay.backups.folder.clusters import foreign_files
 from backstay.backups.folder.scan import BucketFolder
 from backstay.backups.folder.timestamps import DateOrder, TimeSource
-from backstay.cli.commands.backup import USUAL_CLUSTER
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain

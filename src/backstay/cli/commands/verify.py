@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from backstay import errors
-from backstay.backups.restore.verify import RepositoryVerification, store_verification, verify
+from backstay.backups.restore.verify import RepositoryVerification, verify
 from backstay.backups.restore.verify_archive import archive_findings
 from backstay.backups.restore.verify_levels import POINT_SEALED
 from backstay.cli.grammar import TextType
@@ -35,15 +35,12 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import DRILLED, Fact, rank, read_facts
 from backstay.repository.points.selection import choose_point
-from backstay.repository.repository import Repository
 from backstay.resolve.folders import is_folder
-from backstay.resolve.repositories import Access, state_of
-from backstay.runtime.clock import SystemClock
+from backstay.resolve.repositories import NO_KEY, store_fact
 from backstay.snapshot.verify import Level
 from backstay.text.plural import counted
 
 MEMBERS = click.IntRange(1, MOST_MEMBERS)
-_NO_KEY = "this host has no signing key"
 _LEVELS = [*(str(level) for level in Level if level is not Level.NONE), DRILLED]
 _PROVEN = {
     "listed": "all files exist, but their contents were not read",
@@ -183,7 +180,7 @@ def verify_backups(
     finally:
         progress.finish()
     call.show(as_data(verified), lambda: as_text(verified, level, call.reporting))
-    failed = unstored not in ("", _NO_KEY)
+    failed = unstored not in ("", NO_KEY)
     if failed:
         call.reporting.warn(f"the result of the verification was not stored in the repository: {unstored}")
     severity = worst(verified.all_findings)
@@ -202,21 +199,6 @@ def _verify_folder(call: RepositoryCall, level: str, at: str, cluster: str, subs
             f"`{suggest(OWN, 'backstay drill {}', call.location)}` starts a real etcd on the newest good one",
         )
     return show_verified(call, [Path(call.location)], call.access.unpacking(), Level[level.upper()])
-
-
-def store_fact(repository: Repository, access: Access, verified: RepositoryVerification, level: str) -> str:
-    """Store the result in the repository, signed by this host. Returns an empty text, or why the result was not stored.
-
-    Never raises an error, because a full storage must not hide the result of hours of reading.
-    """
-    state = state_of(access, repository)
-    if not verified.points or not state.has_signing_key():
-        return _NO_KEY
-    try:
-        store_verification(repository, verified, SystemClock().now(), level, state.signing_key(), os.urandom)
-    except errors.BackstayError as problem:
-        return str(problem)
-    return ""
 
 
 def due_first(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Manifest]:

@@ -4,7 +4,7 @@
     def tidy(call: RepositoryCall) -> None:
         with call.opened() as repository: ...
 
-@at_option               -> at: str              the backup that the user names; `repository.points.choosing` finds it
+@at_option               -> at: str              the backup that the user names; `repository.points.selection` finds it
 @cluster_option          -> cluster: str         empty for all clusters
 @root_key_option         -> root_key: Path       the key that signs changes of trust
 @repository_options      -> access: Access       the options for opening a repository, for a command that also accepts other sources

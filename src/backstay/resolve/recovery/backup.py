@@ -10,23 +10,21 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.record_spool import send_entries
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.create.live_snapshot import CompanionOptions, ReadCluster, read_cluster
+from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 from backstay.config.model import Cluster
-from backstay.durable import LocalDisk
 from backstay.host import Host
 from backstay.host.discovery import discover
 from backstay.repository.record.entries import Entry
 from backstay.resolve.clusters import reach
-from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.recovery.configured_backups import (
     clusters_at,
     host_configuration,
     silent_repositories,
-    with_saved_variables,
 )
+from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.recovery.own_backups import possible_clusters
 from backstay.resolve.repositories import Access
-from backstay.resolve.repository_names import connection_to
 from backstay.resolve.sources import Sources
 from backstay.runtime.workers import ThreadedWorkers, outcome
 from backstay.telemetry import Reporter, SilentReporter
@@ -55,7 +53,7 @@ def record_recovery(sources: Sources, host: Host, entry: Entry, data_dir: Path |
 
     def send() -> None:
         access, clusters = _configured(sources, host, data_dir)
-        wiring = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter()))
+        wiring = Wiring.of(access, SilentReporter())
         for cluster in clusters:
             silent = silent_repositories(cluster, host)
             jobs = {
@@ -79,7 +77,7 @@ def _back_up(sources: Sources, host: Host, reporter: Reporter, data_dir: Path | 
 
 def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Access, Sequence[Cluster]]:
     """The clusters that backstay.toml has for this host's etcd, and the access for writing to their repositories."""
-    access = replace(sources.access, environment=with_saved_variables(sources.access.environment, host))
+    access = sources.access.for_recovery(host.root)
     located = host_configuration(access.config, access.environment, host)
     if located is None:
         return access, ()
@@ -95,10 +93,10 @@ def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Ac
 def _back_up_cluster(
     cluster: Cluster, sources: Sources, access: Access, host: Host, reporter: Reporter
 ) -> RecoveryBackup:
-    tools = usual_tools(access, reporter)
-    copies = Wiring(access, reporter, tools).copies(cluster, promised_to(cluster))
-    options = reach(sources.complete(connection_to(cluster, sources.connection)), root=host.root).options
-    companions = CompanionOptions(host.root, cluster.companions, cluster.companion_recipients)
+    wiring = Wiring.of(access, reporter)
+    tools, copies = wiring.tools, wiring.copies(cluster, promised_to(cluster))
+    connection = configured_connection(cluster, sources.connection, access.environment)
+    options = reach(sources.complete(connection), root=host.root).options
     silent = silent_repositories(cluster, host)
     taken = tools.clock.now()
 
@@ -109,9 +107,7 @@ def _back_up_cluster(
             return opened.store(source, taken).point
 
     try:
-        with read_cluster(
-            options, tools.spill, disk=LocalDisk(), clock=tools.clock, progress=tools.progress, companions=companions
-        ) as source:
+        with read_cluster(options, tools.spill, clock=tools.clock, progress=tools.progress) as source:
             tools.progress.begin("backing up the recovered cluster", None)
             patience = _LEAST_SECONDS + source.saved.size / _SLOW_BYTES_PER_SECOND
             results = ThreadedWorkers().work({copy.name: partial(store, copy, source) for copy in copies}, patience)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -14,7 +14,6 @@ from backstay.config.search_path import SYSTEM, VARIABLE
 from backstay.errors.suggest import Command, fragment, options
 from backstay.etcd.connection_options import Endpoint, share_an_endpoint
 from backstay.host import Host
-from backstay.host.discovery import systemd_syntax
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.object_names import DESCRIPTION
@@ -127,22 +126,3 @@ def config_of_host(given: str, environment: Mapping[str, str], host: Host) -> st
     if given or environment.get(VARIABLE) or configuration_file("", environment, Path()) is not None:
         return given
     return str(file) if (file := host.path(SYSTEM)).is_file() else ""
-
-
-def with_saved_variables(environment: Mapping[str, str], host: Host) -> Mapping[str, str]:
-    """`environment` with the credentials that `deploy systemd` has saved for the backups, because sudo passes on no variables.
-
-    The variables of one provider come from one place: a key from the shell and a token from a file would not fit together.
-    """
-    found = dict(environment)
-    for content in _variable_files(host.path(SYSTEM).parent):
-        providers = {name.partition("_")[0] for name in found} - {"BACKSTAY"}
-        saved = systemd_syntax.variables(content)
-        found = {name: text for name, text in saved.items() if name.partition("_")[0] not in providers} | found
-    return found
-
-
-def _variable_files(directory: Path) -> Iterator[bytes]:
-    for path in sorted(directory.glob("*.env"), key=lambda path: len(path.name)):
-        with contextlib.suppress(OSError):  # only root can read them
-            yield path.read_bytes()

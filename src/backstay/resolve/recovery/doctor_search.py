@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from operator import methodcaller
@@ -30,7 +31,6 @@ from backstay.resolve.recovery.configured_backups import (
     ConfiguredBackups,
     find_configured_backups,
     silent_repositories,
-    with_saved_variables,
 )
 from backstay.resolve.recovery.login import with_configured_login
 from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
@@ -93,7 +93,7 @@ def search_for(
                 ", ".join(places.repositories),
             ),
         )
-    access = Access.from_arguments((), with_saved_variables(environment, host))
+    access = Access.from_arguments((), environment).for_recovery(host.root)
     if places.configuration is not None:
         access = access.of(places.configuration)
     cluster = places.cluster
@@ -158,13 +158,10 @@ def _read_troubles(
         from backstay.resolve.status.remembered import remembered_troubles
 
         return remembered_troubles(last_backups, access, host)
-    from backstay.resolve.destinations import Wiring, promised_to, usual_tools
+    from backstay.resolve.destinations import Wiring, promised_to
     from backstay.resolve.status.configured import cluster_status
 
-    clusters = places.configuration.clusters if places.configuration is not None else None
-    wiring = Wiring(
-        access, SilentReporter(), usual_tools(access, SilentReporter()), reads_only_new=True, clusters=clusters
-    )
+    wiring = replace(Wiring.of(access, SilentReporter()), reads_only_new=True)
     silence = errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
     silent = dict.fromkeys(silent_repositories(cluster, host), silence)
     return cluster_status(cluster, promised_to(cluster), wiring, unreachable=silent).troubles
@@ -189,15 +186,13 @@ def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup
 
 def _ask_copies(cluster: Cluster, access: Access, host: Host, ask: Callable[[object], Iterable[T]]) -> tuple[T, ...]:
     """What `ask` finds in the repositories that answer soon. `backstay status` reports the others."""
-    from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+    from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 
     def read(copy: ConfiguredCopy) -> tuple[T, ...]:
         with copy.open() as opened:
             return tuple(ask(opened))
 
-    copies = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter())).copies(
-        cluster, promised_to(cluster)
-    )
+    copies = Wiring.of(access, SilentReporter()).copies(cluster, promised_to(cluster))
     silent = silent_repositories(cluster, host)
     copies = [copy for copy in copies if copy.name not in silent]
     answers = ThreadedWorkers().work({copy.name: partial(read, copy) for copy in copies}, _BREAKS_SECONDS)

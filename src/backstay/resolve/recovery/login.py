@@ -19,6 +19,7 @@ from backstay.host.discovery import HostFiles, systemd_syntax
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.recovery.configured_backups import clusters_at
+from backstay.resolve.repository_names import connection_to
 
 _log = logging.getLogger(__name__)
 
@@ -38,6 +39,15 @@ def with_configured_login(
     with_user = replace(connection, user=connection.user or clusters[0].user)
     completed = with_saved_password(with_user, clusters[0], environment)
     return connection if completed.needs_password else completed
+
+
+def configured_connection(
+    cluster: Cluster, connection: ConnectionSettings, environment: Mapping[str, str]
+) -> ConnectionSettings:
+    """The connection to `cluster`, with its saved password. An etcd that the user has named does not get that password."""
+    if connection.names_etcd:
+        return connection
+    return with_saved_password(connection_to(cluster, connection), cluster, environment)
 
 
 def with_saved_password(

@@ -55,7 +55,6 @@ from backstay.resolve.recovery.configured_backups import (
     config_of_host,
     folder_of,
     host_configuration,
-    with_saved_variables,
 )
 from backstay.resolve.recovery.own_backups import own_backups, possible_clusters, state_directory_below
 from backstay.resolve.repositories import (
@@ -104,9 +103,9 @@ class RecoverySources(Closing):
     """Finds candidates. The repositories stay open until `close`, because the candidates read from them."""
 
     def __init__(self, sources: Sources, host: Host, clock: Clock, reporter: Reporter, progress: Progress) -> None:
-        environment = with_saved_variables(sources.access.environment, host)
-        config = config_of_host(sources.access.config, environment, host)
-        self._sources = replace(sources, access=replace(sources.access, environment=environment, config=config))
+        access = sources.access.for_recovery(host.root)
+        config = config_of_host(access.config, access.environment, host)
+        self._sources = replace(sources, access=replace(access, config=config))
         self._host, self._clock, self._reporter, self._progress = host, clock, reporter, progress
         self._opened = ExitStack()
         self.own_backups: list[list[LastBackup]] = []

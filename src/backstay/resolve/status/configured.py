@@ -30,7 +30,7 @@ from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
 from backstay.errors.known_values import current_shell, typed_in, with_known_values
 from backstay.resolve.clusters import host_root
-from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime.clock import SystemClock
@@ -66,7 +66,7 @@ def for_each_cluster(
         chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
         if not chosen:
             reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
-        wiring = Wiring(own, reporter, usual_tools(own, reporter), reads_only_new=True, clusters=configuration.clusters)
+        wiring = replace(Wiring.of(own, reporter), reads_only_new=True)
         with typed_in(current_shell()._replace(config=str(file) if access.config else "")):  # not their directory
             of_cluster = with_known_values(work)
         for configured in chosen:

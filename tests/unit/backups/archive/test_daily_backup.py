@@ -11,6 +11,7 @@ import pytest
 
 from backstay.backups.archive import service
 from backstay.backups.archive.follower import Intervals
+from backstay.backups.create.settings import BackupSettings
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.runtime.clock import SystemClock
 from tests.support.backups.followed_cluster import CLUSTER, state_of
@@ -47,9 +48,13 @@ def test_the_archive_is_not_opened_again_while_its_daily_backup_is_made(
     monkeypatch.setattr(service, "opened_follower", opened_follower)
     monkeypatch.setattr(service._Backups, "make_beside", make_backup)
     job = service.ArchiveJob(
-        CLUSTER, lambda: nullcontext(repository), lambda _: state, ConnectionOptions.of(["localhost:2379"]), tmp_path,
+        BackupSettings(CLUSTER),
+        lambda: nullcontext(repository),
+        lambda _: state,
+        ConnectionOptions.of(["localhost:2379"]),
+        tmp_path,
         Intervals(poll=0.01),
-    )  # fmt: skip
+    )
     service.keep_archive(
         job, ended.is_set, clock=SystemClock(), entropy=repo.entropy, report=lambda _: None, backed_up=lambda _: None
     )

@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay.backups.agent.plain_destination import PlainCopy
+from backstay.backups.create.settings import BackupSettings
 from backstay.backups.plain.cleanup import clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination, examine
@@ -152,7 +153,9 @@ def test_a_fresh_backup_of_another_cluster_is_ignored() -> None:
     def newest(cluster: str) -> tuple[datetime | None, str]:
         keep = timedelta(days=30)
         place = CopyStorage("disk", "", False, True)
-        with PlainCopy("files", place, keep, Sealing, keep, opened, LocalDisk(), cluster).open() as there:
+        with PlainCopy(
+            "files", place, keep, Sealing, keep, opened, LocalDisk(), BackupSettings(cluster)
+        ).open() as there:
             return there.newest(NOW), there.state(NOW).point
 
     assert newest("prod") == (NOW - timedelta(days=9), own)
@@ -177,7 +180,7 @@ def test_a_backup_that_arrives_or_goes_meanwhile_is_not_called_bad() -> None:
         timedelta(days=1),
         opened,
         LocalDisk(),
-        "prod",
+        BackupSettings("prod"),
     )
     with copy.open() as place:
         store.gone = old

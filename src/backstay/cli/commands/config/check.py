@@ -96,7 +96,7 @@ def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterato
 
 def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
     """Send a test message. Raises `USAGE` without a receiver."""
-    from backstay.cli.commands.run.alerts import chosen_receivers, send_test
+    from backstay.daemon.alerts import chosen_receivers, send_test
 
     receivers = chosen_receivers(configuration, call.environment)
     if not receivers:

@@ -17,7 +17,6 @@ from backstay.backups.companions.gaps import gaps, layout_for
 from backstay.backups.create.init import new_recipient
 from backstay.blobs.location import parse_location
 from backstay.cli.commands.init import labelled_recipients, recipient_option, single_writer_option
-from backstay.cli.commands.run.alerts import send_test
 from backstay.cli.context import Call, own_command
 from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
@@ -32,6 +31,7 @@ from backstay.config.problems import Wrong
 from backstay.config.search_path import NAME
 from backstay.config.template import ClusterSettings, text_of
 from backstay.config.tiers import COUNTS
+from backstay.daemon.alerts import send_test
 from backstay.durable import LocalDisk, write_durable
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest

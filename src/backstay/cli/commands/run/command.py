@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 import click
 
 from backstay import errors
-from backstay.cli.commands.run.archive_threads import Archives
-from backstay.cli.commands.run.service import serve
-from backstay.cli.commands.run.single_run import RunOptions, SingleRun
+from backstay.cli import invocation
+from backstay.cli.commands.run.reports import show_plan, show_result
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.repository import repository_options
-from backstay.cli.options.shared import connection_options
+from backstay.cli.options.shared import ask_password, connection_options
+from backstay.daemon.service import serve
+from backstay.daemon.single_run import RunOptions, SingleRun
 from backstay.errors import ExitStatus
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repositories import Access
@@ -138,17 +140,19 @@ def command(
         scale=scale,
         is_test=tests,
         is_requested=is_requested,
+        is_dry_run=call.dry_run,
+        ask_password=ask_password,
+        keep_log=invocation.current().log.keep,
     )
     if unit_failed:
-        return SingleRun(call, options).report_failed_unit()
-
-    def run_once(*, tells_idle: bool = True, archives: Archives | None = None) -> int:
-        return SingleRun(call, options).work(tells_idle=tells_idle, archives=archives)
-
+        return SingleRun(options, call.reporting).report_failed_unit()
     keep_small_blocks()
-    if once or tests or is_requested or call.dry_run:
-        return run_once()
-    serve(run_once, cluster, access, call.reporting, call.clock, scale)
+    if call.dry_run:
+        show_plan(call, SingleRun(options, call.reporting).plan())
+    elif once or tests or is_requested:
+        return SingleRun(options, call.reporting).work(partial(show_result, call))
+    else:
+        serve(options, partial(show_result, call), call.reporting, call.clock)
     return ExitStatus.OK
 
 

@@ -9,11 +9,16 @@ from backstay import errors
 from backstay.backups.agent.destination import OwnMaintenance
 from backstay.backups.agent.maintainer import MaintenanceOutcome, MaintenanceReport
 from backstay.backups.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
+from backstay.cli import invocation
+from backstay.cli.context import Call
+from backstay.cli.options.shared import Format
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.tables import Cell, columns
 from backstay.cli.output.times import moment, time_cell, time_plain
+from backstay.daemon.single_run import RunResult
+from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import advice
 from backstay.repository.notes.verification_results import DRILLED
@@ -22,6 +27,31 @@ from backstay.text.values import size_text
 
 if TYPE_CHECKING:
     from backstay.backups.restore.restore import RestoredPoint
+
+
+def show_plan(call: Call, plan: AgentPlan | Mapping[str, bool]) -> None:
+    """Print the plan of an agent or a maintainer."""
+    if isinstance(plan, AgentPlan):
+        call.show(plan_plain(plan), lambda: plan_text(plan))
+    else:
+        call.show(rebuilds_plain(plan), lambda: rebuilds_text(plan))
+
+
+def show_result(call: Call, result: RunResult) -> None:
+    """Print what a run has done. With --quiet, only failures: in cron, every line becomes a mail."""
+    report, has_failed = result.report, result.status is not ExitStatus.OK
+    if call.reporting.quiet and call.output is Format.TABLE and not (result.has_worked and has_failed):
+        return
+    if isinstance(report, AgentReport):
+        data = agent_plain(report, result.restored)
+        text = agent_text(report, result.restored, every_repository=call.reporting.shows_rows)
+    else:
+        data = maintenance_plain(report)
+        text = maintenance_text(report)
+    if has_failed and (log := invocation.current().log.path) is not None:
+        data["log"] = str(log)
+        text = f"{text.rstrip()}\nlog: {log}"
+    call.show({**data, "role": result.role, "exit_status": int(result.status)}, lambda: wrapped_lines(text))
 
 
 def plan_plain(plan: AgentPlan) -> dict[str, Plain]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import re
 from collections.abc import Mapping
 from contextlib import ExitStack
@@ -17,9 +16,7 @@ from backstay.backups.plain.cleanup import Cleanup, clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination
 from backstay.backups.plain.run import Arrival, RotateOptions, Rotation, rotate
-from backstay.blobs import open_store, parse_location
-from backstay.blobs.wrappers.request_log import with_request_log
-from backstay.blobs.wrappers.retry import RetryingStore
+from backstay.blobs import parse_location
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import ask_password, connection_options, switch_option
 from backstay.cli.output.json_yaml import Plain
@@ -38,8 +35,7 @@ from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.recovery.configured_backups import configured_key_loss
-from backstay.resolve.repositories import Access
-from backstay.runtime.clock import SystemClock
+from backstay.resolve.repositories import Access, opened_store
 from backstay.snapshot.save.member_choice import running_source
 from backstay.text.values import size_text
 
@@ -253,11 +249,8 @@ def _strangers(cleanup: Cleanup) -> list[str]:
 
 def _open(text: str, environment: Mapping[str, str], stack: ExitStack) -> Destination:
     where = parse_location(text)
-    store = open_store(where, environment)
-    stack.callback(store.close)
-    if where.scheme == "file":
-        return Destination(store, Path(where.path))
-    return Destination(RetryingStore(with_request_log(store), SystemClock(), random.Random()))
+    store = stack.enter_context(opened_store(where, Access.from_arguments((), environment)))
+    return Destination(store, Path(where.path) if where.scheme == "file" else None)
 
 
 def _kept_for(text: str, reporting: Reporting) -> timedelta:

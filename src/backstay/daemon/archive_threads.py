@@ -17,20 +17,13 @@ from backstay.backups.agent.status import ARCHIVE_FAILING
 from backstay.backups.archive.follower import FollowerStatus, Intervals
 from backstay.backups.archive.service import ArchiveJob, keep_archive
 from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
-from backstay.cli.options.shared import ask_password
-from backstay.cli.output.reporter import Reporting
-from backstay.config.model import Cluster
 from backstay.errors.known_values import with_known_values
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.resolve.clusters import host_root, reach
-from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.destinations import ConfiguredCopy
-from backstay.resolve.recovery.login import with_saved_password
-from backstay.resolve.repositories import Access
-from backstay.resolve.repository_names import connection_to
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.runtime.workers import unexpected
+from backstay.telemetry import Reporter
 
 _RETRY_SECONDS = 60.0
 _REPORT_SECONDS = 10.0
@@ -38,19 +31,11 @@ _ALERT_SECONDS = 10.0
 """A problem causes an alert when it has lasted this long. An election of a leader is shorter."""
 
 
-def reached_options(cluster: Cluster, connection: ConnectionSettings, access: Access) -> ConnectionOptions:
-    """How to reach a cluster of the configuration. Flags of the command take precedence."""
-    settings = connection_to(cluster, connection)
-    if not connection.names_etcd:
-        settings = with_saved_password(settings, cluster, access.environment)
-    return reach(ask_password(settings), root=host_root(access.environment)).options
-
-
 class Archives(Closing):
     """One thread for each archive, until `close`. If an archive fails, its thread reports the error and retries after a minute."""
 
-    def __init__(self, reporting: Reporting, clock: Clock, *, scale: float = 1.0) -> None:
-        self._reporting = reporting
+    def __init__(self, reporter: Reporter, clock: Clock, *, scale: float = 1.0) -> None:
+        self._reporter = reporter
         self._clock = clock
         self._scale = scale
         self._is_over = threading.Event()
@@ -76,9 +61,9 @@ class Archives(Closing):
         self._tell[cluster] = tell
         for copy in copies:
             if isinstance(copy, RepositoryCopy) and (cluster, copy.name) not in self._threads:
-                reports = _Reports(cluster, copy.name, state, self._reporting, self._clock)
+                reports = _Reports(cluster, copy.name, state, self._reporter, self._clock)
                 self._reports.setdefault(cluster, []).append(reports)
-                work = partial(with_known_values(self._work), cluster, copy, options, reports)
+                work = partial(with_known_values(self._work), copy, options, reports)
                 thread = threading.Thread(target=work, name=f"archive-{copy.name}", daemon=True)
                 self._threads[cluster, copy.name] = thread
                 thread.start()
@@ -110,20 +95,17 @@ class Archives(Closing):
                     told[cluster] = (trouble.codes, now)
                     self._tell[cluster](trouble)
 
-    def _work(
-        self, cluster: str, copy: RepositoryCopy, options: Callable[[], ConnectionOptions], reports: _Reports
-    ) -> None:
+    def _work(self, copy: RepositoryCopy, options: Callable[[], ConnectionOptions], reports: _Reports) -> None:
         while not self._is_over.is_set():
             try:
                 intervals = Intervals().faster(self._scale)
                 job = ArchiveJob(
-                    cluster=cluster,
+                    settings=copy.settings,
                     opened=copy.opened,
                     state_of=copy.state_of,
                     options=options(),
                     scratch=copy.tools.spill,
                     intervals=intervals,
-                    max_key_loss=copy.max_key_loss,
                 )
                 keep_archive(
                     job,
@@ -161,11 +143,11 @@ def _trouble_of(archives: Sequence[_Reports], before: float) -> Trouble | None:
 class _Reports:
     """Reports one archive: problems to the user, and the state to the file for metrics and `status`."""
 
-    def __init__(self, cluster: str, copy: str, state: Path, reporting: Reporting, clock: Clock) -> None:
+    def __init__(self, cluster: str, copy: str, state: Path, reporter: Reporter, clock: Clock) -> None:
         self._cluster = cluster
         self.copy = copy
         self._state = state
-        self._reporting = reporting
+        self._reporter = reporter
         self._clock = clock
         self._reported = set[str]()
         """The problems since the archive last worked. With several members, they alternate."""
@@ -183,21 +165,21 @@ class _Reports:
 
     def first_backup(self, point: str) -> None:
         """Report the backup with which the archive begins."""
-        self._reporting.note(
+        self._reporter.note(
             f"the archive of {self._cluster} in the repository {self.copy} begins with the backup {point}"
         )
 
     def backup(self, point: str) -> None:
         """Report a new backup, which was needed because the archive could not continue."""
         self._holes += 1
-        self._reporting.note(
+        self._reporter.note(
             f"the archive of {self._cluster} in the repository {self.copy} now continues from the new backup {point}"
         )
 
     def status(self, status: FollowerStatus) -> None:
         """Warn of each new problem once, and write a report every ten seconds."""
         if resent := resent_text(self._status, status):
-            self._reporting.warn(f"{self._cluster} (copy {self.copy}): {resent}", code=errors.OBJECT_MISSING.code)
+            self._reporter.warn(f"{self._cluster} (copy {self.copy}): {resent}", code=errors.OBJECT_MISSING.code)
         self._status = status
         self.problem = status.problem
         self.is_working = status.problem is None and status.until is not None
@@ -207,7 +189,7 @@ class _Reports:
             self._reported.clear()
         elif problem not in self._reported:
             self._reported.add(problem)
-            self._reporting.warn(
+            self._reporter.warn(
                 f"the archive of {self._cluster} in the repository {self.copy} has a problem: {problem}"
             )
         now = self._clock.monotonic()
@@ -222,7 +204,7 @@ class _Reports:
     def stopped(self, problem: errors.BackstayError) -> None:
         """Warn that the archive has stopped. It is started again after a minute."""
         what = f"the archive of {self._cluster} (copy {self.copy}) stopped, and restarts in a minute"
-        self._reporting.warn(f"{what}: {problem}", code=problem.kind.code)
+        self._reporter.warn(f"{what}: {problem}", code=problem.kind.code)
         self.problem = problem
         self.failing_since = float("-inf")
         self.is_working = False

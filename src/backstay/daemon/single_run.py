@@ -6,7 +6,7 @@ import contextlib
 import functools
 import os
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
@@ -21,49 +21,36 @@ from backstay.backups.agent.metrics_export import push, series_beside, write_tex
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.own_maintenance import is_due, maintain_own
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
-from backstay.backups.agent.scheduler import Agent, AgentReport
+from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
 from backstay.backups.agent.stalled_archives import stalled_archives
 from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports
-from backstay.backups.create.live_snapshot import CompanionOptions, ReadCluster, read_cluster
+from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 from backstay.backups.deploy.deployment import metrics_name
 from backstay.backups.restore.drill_backup import drill_point
 from backstay.backups.restore.verify import Drill
-from backstay.cli import invocation
-from backstay.cli.commands.run.alerts import Alerts, archive_alarm, tell_invalid_configuration
-from backstay.cli.commands.run.archive_threads import Archives, reached_options
-from backstay.cli.commands.run.reports import (
-    agent_plain,
-    agent_text,
-    maintenance_plain,
-    maintenance_text,
-    plan_plain,
-    plan_text,
-    rebuilds_plain,
-    rebuilds_text,
-)
-from backstay.cli.commands.run.signing_keys import signing_keys
-from backstay.cli.commands.run.verdict import RunVerdict
-from backstay.cli.context import Call
-from backstay.cli.options.shared import Format, chosen_file
-from backstay.cli.output.line_wrap import wrapped_lines
-from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
+from backstay.daemon.alerts import Alerts, archive_alarm, tell_invalid_configuration
+from backstay.daemon.archive_threads import Archives
+from backstay.daemon.signing_keys import signing_keys
+from backstay.daemon.verdict import RunVerdict
 from backstay.durable import LocalDisk, remove_leftovers
 from backstay.errors import ExitStatus
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.resolve.clusters import host_root
+from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.etcd_program import etcd_for_drills
+from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.running_history import has_other_history
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, outcome
+from backstay.telemetry import Reporter
 
 if TYPE_CHECKING:
     from backstay.backups.restore.restore import RestoredPoint
@@ -88,41 +75,65 @@ class RunOptions:
     scale: float
     is_test: bool
     is_requested: bool
+    is_dry_run: bool
+    ask_password: Callable[[ConnectionSettings], ConnectionSettings]
+    keep_log: Callable[[Path, str], None]
+    """Begins a log file in the state directory, which is known only once backstay.toml has been read."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunResult:
+    """What a run has done. `restored` is the restore of `run --test`."""
+
+    report: AgentReport | MaintenanceReport
+    role: str
+    restored: RestoredPoint | None
+    status: ExitStatus
+
+    @property
+    def has_worked(self) -> bool:
+        """Whether anything was due."""
+        return not isinstance(self.report, AgentReport) or bool(self.report.due)
 
 
 class SingleRun:
     """Each run reads backstay.toml, the credentials and the storages anew. Raises the errors of reading that file."""
 
-    def __init__(self, call: Call, options: RunOptions) -> None:
-        file = chosen_file(options.access.config)
+    def __init__(self, options: RunOptions, reporter: Reporter) -> None:
+        file = options.access.configuration_file()
         try:
             self._configuration = load(file)
         except errors.ConfigurationInvalid as problem:
-            if not call.dry_run:
-                tell_invalid_configuration(file, problem, options.cluster, options.access, call.reporting)
+            if not options.is_dry_run:
+                tell_invalid_configuration(file, problem, options.cluster, options.access, reporter)
             raise
-        self._call = call
+        self._reporter = reporter
+        self._clock = SystemClock()
         self._options = options
         self._cluster = cluster = named_cluster(self._configuration, options.cluster, file)
         self._access = access = options.access.of(self._configuration)
-        if not call.dry_run:
-            invocation.current().log.keep(access.state_directory, "run")
-        self._alerts = Alerts(self._configuration, cluster.name, access, call.reporting, is_silent=call.dry_run)
+        if not options.is_dry_run:
+            options.keep_log(access.state_directory, "run")
+        self._alerts = Alerts(self._configuration, cluster.name, access, reporter, is_silent=options.is_dry_run)
         self._journal = RunJournal(access.state_directory, cluster.name, LocalDisk(), cluster.places)
         self._promise = promised_to(cluster, options.scale)
         self._verdict = RunVerdict(cluster, self._promise, file, access.state_directory, self._alerts)
-        self._restored: list[RestoredPoint] = []
+        self._restored: RestoredPoint | None = None
         self._status = ExitStatus.OK
 
-    def work(self, *, tells_idle: bool = True, archives: Archives | None = None) -> ExitStatus:
+    def plan(self) -> AgentPlan | dict[str, bool]:
+        """The plan of an agent. That of a maintainer says for each copy whether it would rebuild the newest backup."""
+        memory, now = self._journal.load(), self._clock.now()
+        if self._role() == MAINTAINER:
+            return {name: wants_rebuild(self._promise, memory.of(name), now) for name in self._cluster.places}
+        return self._agent(self._wiring()).plan(memory)
+
+    def work(self, show: Callable[[RunResult], None], archives: Archives | None = None) -> ExitStatus:
         """Do what is due. `archives` are those of a command that keeps running."""
         with self._publishing_errors(), self._alerts.guarding():
             role = self._role()
             wiring = self._wiring()
             try:
-                if self._call.dry_run:
-                    self._show_plan(role, wiring)
-                    return ExitStatus.OK
                 with self._attempt(role):
                     with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
                         remove_leftovers(wiring.tools.spill)
@@ -133,7 +144,8 @@ class SingleRun:
                 self._keep_archives(wiring, archives)
             elif role == AGENT:
                 self._alerts.end_archive_troubles()
-            self._show_report(report, role, tells_idle=tells_idle)
+            status = _worse(report.exit_status, self._status)
+            show(RunResult(report=report, role=role, restored=self._restored, status=status))
             self._publish_metrics(memory, role)
             return _worse(_worse(report.exit_status, self._status), self._alerts.status)
 
@@ -161,7 +173,7 @@ class SingleRun:
         try:
             yield
         except errors.BackstayError as problem:
-            if problem.kind is not errors.RUN_AT_WORK and not self._call.dry_run:
+            if problem.kind is not errors.RUN_AT_WORK:
                 self._publish_metrics(self._journal.load(), MAINTAINER if self._access.is_given else AGENT)
             raise
 
@@ -197,39 +209,42 @@ class SingleRun:
                 why=f"{option} makes a backup, but with an identity, `run` only tests, merges and deletes existing backups",
                 next_step="leave out --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
-        _tell_role(access, self._call.reporting)
+        _tell_role(access, self._reporter)
         return MAINTAINER
 
     def _wiring(self) -> Wiring:
-        return Wiring(
-            access=self._access,
-            reporter=self._call.reporting,
-            tools=usual_tools(self._access, self._call.reporting, self._options.scratch),
-            keys=signing_keys(self._options.signing_keys, self._access.environment),
-            clusters=self._configuration.clusters,
-        )
+        keys = signing_keys(self._options.signing_keys, self._access.environment)
+        return replace(Wiring.of(self._access, self._reporter, self._options.scratch), keys=keys)
 
     def _copies_with_drill(self, wiring: Wiring) -> list[ConfiguredCopy]:
         drill = _drill_with(self._options.etcd, self._cluster, self._access, wiring.tools)
         return replace(wiring, tools=replace(wiring.tools, drill=drill)).copies(self._cluster, self._promise)
 
     def _reach(self) -> ConnectionOptions:
-        return reached_options(self._cluster, self._options.connection, self._access)
+        environment = self._access.environment
+        connection = configured_connection(self._cluster, self._options.connection, environment)
+        return reach(self._options.ask_password(connection), root=host_root(environment)).options
+
+    @contextmanager
+    def _read_cluster(self, options: ConnectionOptions, tools: Tools) -> Iterator[ReadCluster]:
+        with read_cluster(options, tools.spill, clock=tools.clock, progress=self._reporter.watch()) as source:
+            if self._options.is_test:
+                from backstay.backups.agent.restore_test import restore_as_test
+
+                self._restored = restore_as_test(source, tools)
+            yield source
 
     def _agent(self, wiring: Wiring, turns: Turns | None = None) -> Agent[ReadCluster]:
         state = self._access.state_directory
-        reach = functools.cache(self._reach)
-        open_source = _opener(self._cluster, reach, self._access, self._options.scratch, self._call.reporting)
-        if self._options.is_test:
-            open_source = _with_test_restore(open_source, wiring.tools, self._restored)
+        options = functools.cache(self._reach)
         return Agent(
             self._promise,
             wiring.copies(self._cluster, self._promise),
-            open_source,
+            lambda: self._read_cluster(options(), wiring.tools),
             clock=wiring.tools.clock,
             workers=ThreadedWorkers(),
-            has_other_history=lambda: has_other_history(state, self._cluster.name, reach),
-            before_work=lambda: self._journal.begin_attempt(AGENT, self._call.now()),
+            has_other_history=lambda: has_other_history(state, self._cluster.name, options),
+            before_work=lambda: self._journal.begin_attempt(AGENT, self._clock.now()),
             recheck=copies_to_recheck(state, self._cluster.name),
             turns=turns,
         )
@@ -245,9 +260,9 @@ class SingleRun:
         memory = self._save_memory(report.memory, before)
         self._journal.clear_request()
         turns.read(copy.name for copy in report.outcomes if copy.failure is None)
-        self._alerts.sent_elsewhere = turns.alerts_of_others(self._call.now())
+        self._alerts.sent_elsewhere = turns.alerts_of_others(self._clock.now())
         self._alerts.tell_backups(report, _missed_since(self._promise, before, report.started))
-        self._alerts.tell_silent_hosts(turns.silent_hosts(self._call.now()), has_turn=report.has_saved)
+        self._alerts.tell_silent_hosts(turns.silent_hosts(self._clock.now()), has_turn=report.has_saved)
         sent = self._put_heartbeats(turns, report, None)
         report, memory = self._maintain_own(wiring, report, memory)
         self._alerts.tell_results(report, self._promise)
@@ -259,10 +274,10 @@ class SingleRun:
     def _renew_verdict(self, report: AgentReport, wiring: Wiring, turns: Turns) -> None:
         def ask_other_hosts() -> None:
             turns.read(self._cluster.places)
-            self._alerts.sent_elsewhere = turns.alerts_of_others(self._call.now())
+            self._alerts.sent_elsewhere = turns.alerts_of_others(self._clock.now())
 
         with self._as_warning("the state of the backups could not be checked: "):
-            if problem := outcome(lambda: self._verdict.renew(report, wiring, self._call.now(), ask_other_hosts)):
+            if problem := outcome(lambda: self._verdict.renew(report, wiring, self._clock.now(), ask_other_hosts)):
                 raise problem
 
     def _put_heartbeats(self, turns: Turns, report: AgentReport, sent_before: list[str] | None) -> list[str]:
@@ -272,7 +287,7 @@ class SingleRun:
         is_pod = "KUBERNETES_SERVICE_HOST" in self._access.environment
         is_regular = not (self._options.is_test or self._options.is_requested or is_pod)
         if sent != sent_before and not report.turn_of:
-            turns.put_heartbeats(report.memory, sent, self._call.now(), may_join=is_regular)
+            turns.put_heartbeats(report.memory, sent, self._clock.now(), may_join=is_regular)
         return sent
 
     def _maintain_own(self, wiring: Wiring, report: AgentReport, memory: RunMemory) -> tuple[AgentReport, RunMemory]:
@@ -290,7 +305,7 @@ class SingleRun:
         if self._options.etcd is not None:
             etcd_for_drills(self._options.etcd, self._access.environment)  # refuse a wrong --etcd at once
         before = self._journal.load()
-        self._journal.begin_attempt(MAINTAINER, self._call.now())
+        self._journal.begin_attempt(MAINTAINER, self._clock.now())
         report = maintain(self._promise, self._copies_with_drill(wiring), before, clock=wiring.tools.clock)
         memory = self._save_memory(report.memory, before)
         self._alerts.tell_results(report, self._promise)
@@ -301,51 +316,21 @@ class SingleRun:
         name = self._cluster.name
         copies = _repositories(wiring.copies(self._cluster, self._promise))
         if archives is not None:
-            tell = archive_alarm(self._configuration, name, self._access, self._call.reporting)
+            tell = archive_alarm(self._configuration, name, self._access, self._reporter)
             archives.keep(name, copies, self._reach, state, tell)
-        self._alerts.tell_stalled_archive(lambda: stalled_archives(state, name, copies, self._call.now()))
+        self._alerts.tell_stalled_archive(lambda: stalled_archives(state, name, copies, self._clock.now()))
 
     def _save_memory(self, memory: RunMemory, before: RunMemory) -> RunMemory:
         with self._as_warning("the results of this run could not be saved in the state directory of this host: "):
             memory = self._journal.save(memory, before)
         return memory
 
-    def _show_plan(self, role: str, wiring: Wiring) -> None:
-        memory = self._journal.load()
-        if role == MAINTAINER:
-            rebuilds = {
-                name: wants_rebuild(self._promise, memory.of(name), self._call.now()) for name in self._cluster.places
-            }
-            self._call.show(rebuilds_plain(rebuilds), lambda: rebuilds_text(rebuilds))
-        else:
-            plan = self._agent(wiring).plan(memory)
-            self._call.show(plan_plain(plan), lambda: plan_text(plan))
-
-    def _show_report(self, report: AgentReport | MaintenanceReport, role: str, *, tells_idle: bool) -> None:
-        status = _worse(report.exit_status, self._status)
-        if isinstance(report, AgentReport):
-            data = agent_plain(report, *self._restored)
-            text = agent_text(report, *self._restored, every_repository=self._call.reporting.shows_rows)
-        else:
-            data = maintenance_plain(report)
-            text = maintenance_text(report)
-        has_worked = not isinstance(report, AgentReport) or bool(report.due)
-        is_shown = has_worked or tells_idle
-        if self._call.reporting.quiet and self._call.output is Format.TABLE:  # in cron: every line becomes a mail
-            is_shown = has_worked and status is not ExitStatus.OK
-        log = invocation.current().log.path
-        if log is not None and status is not ExitStatus.OK:
-            data = {**data, "log": str(log)}
-            text = f"{text.rstrip()}\nlog: {log}"
-        if is_shown:
-            self._call.show({**data, "role": role, "exit_status": int(status)}, lambda: wrapped_lines(text))
-
     def _publish_metrics(self, memory: RunMemory, role: str) -> None:
         state = self._access.state_directory
         name = self._cluster.name
         storages = {copy.name: copy.place for copy in promise_of(self._cluster).copies}
         archives = read_reports(state, name) if role == AGENT else {}
-        measured = list(samples(self._promise, storages, memory, self._call.now(), role, archives))
+        measured = list(samples(self._promise, storages, memory, self._clock.now(), role, archives))
         if role == AGENT:
             measured += trouble_samples(name, self._verdict.trouble_labels(memory))
         else:  # a maintainer reaches no verdict; that of the agent has what it finds in the repositories
@@ -372,7 +357,7 @@ class SingleRun:
         try:
             yield
         except errors.BackstayError as problem:
-            self._call.reporting.warn(f"{introduction}{problem}", code=problem.kind.code)
+            self._reporter.warn(f"{introduction}{problem}", code=problem.kind.code)
             self._status = ExitStatus.WARNINGS
 
 
@@ -386,50 +371,14 @@ def _missed_since(promise: Promised, memory: RunMemory, now: datetime) -> dateti
     return last if last is not None and now - last > promise.rpo + promise.interval / 2 else None
 
 
-def _tell_role(access: Access, reporting: Reporting) -> None:
+def _tell_role(access: Access, reporter: Reporter) -> None:
     """Tell that a run makes no backup because of a variable, which may have been set for another command."""
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
     if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
-        reporting.note(
+        reporter.note(
             f"{given} is set, so `run` makes no backups: with a key that decrypts backups, it only tests, merges and deletes "
             "existing backups"
         )
-
-
-def _opener(
-    cluster: Cluster,
-    reached: Callable[[], ConnectionOptions],
-    access: Access,
-    scratch: Path | None,
-    reporting: Reporting,
-) -> Callable[[], AbstractContextManager[ReadCluster]]:
-    def opened() -> AbstractContextManager[ReadCluster]:
-        root = host_root(access.environment)
-        return read_cluster(
-            reached(),
-            access.scratch(scratch),
-            disk=LocalDisk(),
-            clock=SystemClock(),
-            progress=reporting.watch(),
-            companions=CompanionOptions(root, cluster.companions, cluster.companion_recipients),
-        )
-
-    return opened
-
-
-def _with_test_restore(
-    opener: Callable[[], AbstractContextManager[ReadCluster]], tools: Tools, restored: list[RestoredPoint]
-) -> Callable[[], AbstractContextManager[ReadCluster]]:
-    """Like `opener`, but restores the data as a test before any place gets it, and adds the result to `restored`."""
-    from backstay.backups.agent.restore_test import restore_as_test
-
-    @contextmanager
-    def opened() -> Iterator[ReadCluster]:
-        with opener() as source:
-            restored.append(restore_as_test(source, tools))
-            yield source
-
-    return opened
 
 
 def _worse(status: ExitStatus, other: ExitStatus) -> ExitStatus:

@@ -41,7 +41,6 @@ from backstay.backups.agent.problems import Trouble
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import RUN_KILLED, UNIT_FAILED
 from backstay.backups.archive.status_files import present_problems
-from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Configuration
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
@@ -49,6 +48,7 @@ from backstay.repository.notes.turns import Heartbeat
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import unexpected
+from backstay.telemetry import Reporter
 from backstay.text.encoding import decode_text
 from backstay.text.values import span_text
 
@@ -75,7 +75,7 @@ def _receiver(said: str) -> Receiver:
         ) from problem
 
 
-def send_test(receiver: Receiver, cluster: str, environment: Mapping[str, str], reporting: Reporting) -> bool:
+def send_test(receiver: Receiver, cluster: str, environment: Mapping[str, str], reporter: Reporter) -> bool:
     """Send a test message. Returns whether it was sent."""
     text = f"This is a test. From now on you are told when backups of {cluster} fail, and when they work again.\n"
     try:
@@ -85,26 +85,26 @@ def send_test(receiver: Receiver, cluster: str, environment: Mapping[str, str], 
             environment,
         )
     except errors.BackstayError as problem:
-        reporting.warn(str(problem), code=problem.kind.code)
+        reporter.warn(str(problem), code=problem.kind.code)
         return False
-    reporting.note(f"a test alert was sent to {receiver}")
+    reporter.note(f"a test alert was sent to {receiver}")
     return True
 
 
 def archive_alarm(
-    configuration: Configuration, cluster: str, access: Access, reporting: Reporting
+    configuration: Configuration, cluster: str, access: Access, reporter: Reporter
 ) -> Callable[[Trouble], None]:
     """The function that sends the due alert about the archives of `cluster`. Raises `USAGE`."""
 
     def tell(trouble: Trouble) -> None:
-        Alerts(configuration, cluster, access, reporting).tell(ARCHIVE, trouble)
+        Alerts(configuration, cluster, access, reporter).tell(ARCHIVE, trouble)
 
     chosen_receivers(configuration, access.environment)
     return tell
 
 
 def tell_invalid_configuration(
-    file: Path, problem: errors.BackstayError, cluster: str, access: Access, reporting: Reporting
+    file: Path, problem: errors.BackstayError, cluster: str, access: Access, reporter: Reporter
 ) -> None:
     """Send the alert about a backstay.toml with a mistake, with the settings of those lines that can still be read."""
     with suppress(OSError, ValueError, errors.BackstayError):
@@ -117,7 +117,7 @@ def tell_invalid_configuration(
         # Only clusters that this host has backed up: a mistake in a first draft needs no alert.
         for directory in sorted((access.state_directory / "clusters").iterdir()):
             if directory.name == cluster or (not cluster and directory.name in text):
-                Alerts(configuration, directory.name, access, reporting).tell_error(problem)
+                Alerts(configuration, directory.name, access, reporter).tell_error(problem)
 
 
 def _toml_text(value: str) -> str:
@@ -140,7 +140,7 @@ class Alerts:
         configuration: Configuration,
         cluster: str,
         access: Access,
-        reporting: Reporting,
+        reporter: Reporter,
         *,
         is_silent: bool = False,
     ) -> None:
@@ -152,7 +152,7 @@ class Alerts:
         self._copies = tuple(configuration.clusters[cluster].places) if cluster in configuration.clusters else ()
         self._cluster = cluster
         self._environment = access.environment
-        self._reporting = reporting
+        self._reporter = reporter
         self._of_errors = MAINTENANCE if access.is_given else BACKUPS
         self._is_expecting = False
         self.status = ExitStatus.OK
@@ -306,6 +306,6 @@ class Alerts:
                 self._warn(receiver, problem)
 
     def _warn(self, receiver: Receiver | None, problem: errors.BackstayError) -> None:
-        self._reporting.warn(str(problem), code=problem.kind.code)
+        self._reporter.warn(str(problem), code=problem.kind.code)
         self._failed.add(receiver)
         self.status = ExitStatus.WARNINGS

@@ -31,8 +31,8 @@ from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import ARCHIVE_PAUSE, TROUBLE_OPEN, ClusterStatus
 from backstay.backups.archive.status_files import read_reports
-from backstay.cli.commands.run.alerts import Alerts
 from backstay.config.model import Cluster
+from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
 from backstay.resolve.destinations import Wiring, recorded_promise
 from backstay.resolve.status.configured import cluster_status, problems_of_host

@@ -1,0 +1,66 @@
+"""The settings of a cluster's backups, and what a caller may add for a single one."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from datetime import datetime
+from pathlib import Path
+
+from backstay.backups.create.continuity import CountsSince
+from backstay.errors.findings import Finding
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.policy.retention.policy import Policy
+from backstay.repository.points.companions import CompanionSet
+from backstay.repository.points.incremental import BaseRule
+from backstay.runtime.quick_dataclass import dataclass
+
+USUAL_CLUSTER = "etcd"
+
+
+@dataclass(frozen=True, slots=True)
+class BackupSettings:
+    """What holds for every backup of a cluster in one copy, whoever makes it."""
+
+    cluster: str
+    root: Path = Path("/")
+    """The root directory of the host that has the companions."""
+    companions: tuple[str, ...] = ()
+    companion_recipients: tuple[str, ...] = ()
+    lock: Policy | None = None
+    """If set, the storage locks new objects for as long as this policy may need them."""
+    has_archive: bool = False
+    max_key_loss: float = MAX_KEY_LOSS
+    counts_elsewhere: CountsSince = lambda _: ()
+    """The counts of keys in the other copies of the cluster."""
+    configured: Collection[str] | None = None
+    """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
+
+    def read_companions(self) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
+        """Read the files. A missing one is only a finding: a backup without it is better than none."""
+        if not self.companions:
+            return None, ()
+        from backstay.backups.companions.collect import collect_available
+
+        return collect_available(self.root, self.companions, self.companion_recipients)
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOptions:
+    """What is special about one backup."""
+
+    taken: datetime | None = None
+    """The time of the point; the default is now."""
+    began: datetime | None = None
+    """When the reading of the source began, if that is not the time of the point."""
+    tags: tuple[str, ...] = ()
+    full_because: str = ""
+    """Why the backup must use no file of earlier ones."""
+    differs: str = ""
+    """Why etcd does not continue the last backup, if the caller knows that already."""
+    waits_for_archive: bool = True
+    """False while the archive waits for this backup."""
+
+    @property
+    def rule(self) -> BaseRule:
+        """When the backup is a full one."""
+        return BaseRule(is_readable=True, forced=self.full_because)

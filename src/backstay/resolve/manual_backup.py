@@ -1,0 +1,189 @@
+"""A backup that a person asks for, with `backup`, `repair` or `archive`: which settings of backstay.toml hold for it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.create.changed_records import Computing
+from backstay.backups.create.create import BackupReport, BackupTarget, create_backup, trusted_key
+from backstay.backups.create.live_snapshot import BackupSource, NamedStore, read_cluster
+from backstay.backups.create.settings import USUAL_CLUSTER, BackupOptions, BackupSettings
+from backstay.backups.retention.object_lock import lock_held
+from backstay.config.model import Cluster, RepositoryEntry
+from backstay.durable import scratch_directory
+from backstay.errors.findings import Finding
+from backstay.errors.suggest import OWN, suggest
+from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
+from backstay.history.retained import gap_findings
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.manifest import Manifest, require_cluster
+from backstay.repository.points.companions import companion_recipients
+from backstay.repository.record.entries import Entry, Kind
+from backstay.repository.record.events import record
+from backstay.repository.repository import Repository
+from backstay.repository.retention.holds import put_hold
+from backstay.resolve.breaks import name_of, warn_of
+from backstay.resolve.buckets import local_snapshot
+from backstay.resolve.clusters import reach_and_report
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.repositories import Access, state_of
+from backstay.resolve.repository_names import configured_cluster
+from backstay.runtime.clock import SystemClock
+from backstay.snapshot.opened import open_store
+from backstay.sources import LIVE
+from backstay.telemetry import Progress, Reporter, SilentReporter
+
+_NEW_STATE = 3
+"""The state of a host is new for so many backups."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupRequest:
+    """The words of the command line. They take precedence over backstay.toml."""
+
+    location: str
+    cluster: str
+    connection: ConnectionSettings
+    ask_password: Callable[[ConnectionSettings], ConnectionSettings]
+    source: str = LIVE
+    companions: tuple[str, ...] = ()
+    companion_recipients: tuple[str, ...] = ()
+    scratch: Path | None = None
+    adopt_log: bool = False
+
+
+class ManualBackup:
+    """One request, with the `settings` that hold for it. Raises `USAGE` and `COMPANION_UNREADABLE` before etcd is read."""
+
+    def __init__(self, request: BackupRequest, access: Access, reporter: Reporter) -> None:
+        if request.cluster:
+            require_cluster(request.cluster)
+        self._request = request
+        self._access = access
+        self._reporter = reporter
+        self._clock = SystemClock()
+        self._connection = request.connection
+        self.settings = BackupSettings(request.cluster or USUAL_CLUSTER, root=access.root)
+        if configured := _find_configured(request, access):
+            self._follow_configuration(*configured)
+        self._follow_options()
+
+    def _follow_configuration(self, cluster: Cluster, entry: RepositoryEntry) -> None:
+        from backstay.resolve.destinations import Wiring
+        from backstay.resolve.recovery.login import configured_connection
+
+        self._connection = configured_connection(cluster, self._connection, self._access.environment)
+        self.settings = Wiring.of(self._access, SilentReporter()).settings(cluster, entry)
+        if foreign := _why_foreign(self._request, cluster, entry):
+            self.settings = replace(self.settings, companions=(), has_archive=False, configured=None)
+            if cluster.companions and not self._request.companions:
+                self._reporter.note(
+                    f"the `companions` of {cluster.name} are not stored, because {foreign}; --with-companions stores them"
+                )
+
+    def _follow_options(self) -> None:
+        request = self._request
+        wanted = request.companions or self.settings.companions
+        recipients = request.companion_recipients or self.settings.companion_recipients
+        if request.companion_recipients and not wanted:
+            raise errors.USAGE.error(
+                "--companion-recipient works only together with --with-companions",
+                where="--companion-recipient",
+                next_step="add --with-companions with the files to encrypt, or leave out --companion-recipient",
+            )
+        companion_recipients(recipients)  # refuses a bad one
+        if request.companions:
+            from backstay.backups.companions.collect import collect
+
+            collect(self.settings.root, wanted, recipients)  # refuses a mistyped path
+        self.settings = replace(self.settings, companions=wanted, companion_recipients=recipients)
+
+    def reach(self) -> ConnectionOptions:
+        """The connection to the running etcd."""
+        connection = self._request.ask_password(self._connection)
+        return reach_and_report(connection, self._reporter, root=self._access.root).options
+
+    @contextmanager
+    def open_source(self, progress: Progress) -> Iterator[BackupSource]:
+        """Read the running etcd, or open the file or directory."""
+        request, access = self._request, self._access
+        parent = access.scratch(request.scratch)
+        if request.source == LIVE:
+            with read_cluster(self.reach(), parent, clock=self._clock, progress=progress) as source:
+                yield source
+            return
+        with (
+            scratch_directory(parent) as scratch,
+            local_snapshot(request.source, access, progress, scratch) as path,
+            open_store(path, unpacking=access.unpacking(progress, scratch, adopt_log=request.adopt_log)) as store,
+            Computing() as computing,
+        ):
+            for finding in store.findings:
+                self._reporter.warn(finding.sentence, code=finding.code)
+            yield NamedStore(store, scratch, computing)
+
+    def create(self, repository: Repository, options: BackupOptions, progress: Progress) -> BackupReport:
+        """Make the backup, or add its failure to the record. Raises the errors of the source and of `create_backup`."""
+        state, began = state_of(self._access, repository), self._clock.now()
+        state.pin(repository.description.root)
+        key = trusted_key(repository, state)  # fail now, and not after minutes of reading
+        target = BackupTarget(repository, state, self.settings, self._clock, os.urandom)
+        try:
+            with self.open_source(progress) as source:
+                return create_backup(target, source, replace(options, began=began), progress)
+        except errors.BackstayError as problem:
+            # A mistake on the command line is no attempt, and a failing storage would fail again.
+            if problem.kind is not errors.USAGE and problem.kind.side is not errors.Side.STORAGE:
+                failure = Entry(kind=Kind.BACKUP, time=began, result=problem.kind.code)
+                record(repository, self.settings.cluster, [failure], key)
+            raise
+
+    def hold(self, repository: Repository, point: Manifest, reason: str) -> bool:
+        """Protect the new backup. A failure is only a warning, because the backup exists and must not be repeated."""
+        key = state_of(self._access, repository).signing_key()
+        try:
+            put_hold(repository, [point], reason, None, key, now=self._clock.now(), entropy=os.urandom)
+        except errors.BackstayError as problem:
+            hold = suggest(OWN, "backstay hold add REPO --at {} --reason TEXT", point.id)
+            self._reporter.warn(
+                f"the backup was made but is NOT protected from deletion: {problem}; to protect the backup, run `{hold}`"
+            )
+            return False
+        if self.settings.lock is not None:
+            warn_of(lock_held(repository, point.time), self._reporter)
+        return True
+
+    def gaps(self, repository: Repository) -> tuple[Finding, ...]:
+        """The backups that nothing was compared with. That takes all manifests, so a host soon leaves it to `status`."""
+        cluster, name = self.settings.cluster, name_of(repository, self._access)
+        remembered = state_of(self._access, repository).last_backups(cluster).read()
+        if not remembered or remembered[-1].number <= _NEW_STATE:
+            with suppress(errors.BackstayError):  # the backup exists, and `status` reports the error
+                return gap_findings(repository, read_catalogue(repository), name, cluster, remembered)
+        return ()
+
+
+def _find_configured(request: BackupRequest, access: Access) -> tuple[Cluster, RepositoryEntry] | None:
+    """The cluster and the repository in backstay.toml, whether the user has typed the repository's name or its location."""
+    if access.named is not None:
+        cluster = configured_cluster(access.named, request.cluster)
+        return None if cluster is None else (cluster, access.named.entry)
+    configuration = access.find_configuration()
+    if configuration is None or (cluster := configuration.clusters.get(request.cluster or USUAL_CLUSTER)) is None:
+        return None
+    typed = os.path.realpath(request.location)
+    return next(((cluster, entry) for entry in cluster.repositories if os.path.realpath(entry.location) == typed), None)
+
+
+def _why_foreign(request: BackupRequest, cluster: Cluster, entry: RepositoryEntry) -> str:
+    """Why the backup must not get the private keys of this host: they belong to no other data, and to no other readers."""
+    named = request.connection
+    is_listed = all(share_an_endpoint([endpoint], cluster.endpoints) for endpoint in named.endpoints or ())
+    if request.source != LIVE or named.discovery_srv is not None or not is_listed:
+        return "the source is not one of its `endpoints`"
+    return "" if entry in cluster.repositories else "the repository is not one of its `repositories`"

@@ -1,0 +1,62 @@
+"""The credentials that `deploy systemd` has saved for the units. Commands need them too, because sudo passes on no variables."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+from backstay.backups.deploy.deployment import deployment_name
+from backstay.blobs.location import Location, parse_location
+from backstay.config.model import Configuration
+from backstay.host.discovery import systemd_syntax
+
+_CREDENTIALS = (
+    ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_PROFILE", "AWS_WEB_IDENTITY_TOKEN_FILE"),
+    (
+        "AZURE_STORAGE_KEY",
+        "AZURE_STORAGE_ACCOUNT_KEY",
+        "AZURE_STORAGE_SAS_TOKEN",
+        "AZURE_STORAGE_CONNECTION_STRING",
+        "AZURE_CLIENT_SECRET",
+        "AZURE_FEDERATED_TOKEN_FILE",
+    ),
+    ("GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_OAUTH_ACCESS_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN"),
+    ("BACKSTAY_SFTP_KEY", "BACKSTAY_SFTP_PASSWORD"),
+    ("VAULT_TOKEN", "VAULT_TOKEN_FILE"),
+)
+"""For each provider, the variables that say who we are. A region or an endpoint does not."""
+_PARTS = {"AWS_SESSION_TOKEN": "AWS_ACCESS_KEY_ID", "AZURE_CLIENT_ID": "AZURE_CLIENT_SECRET"}
+"""Variables that fit only the credential that they came with."""
+
+
+def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
+    """`given`, completed by `saved`. All credentials of one provider come from the same side, because a mix would be refused."""
+    given, saved = {name: text for name, text in given.items() if text or name not in saved}, dict(saved)
+    for names in _CREDENTIALS:
+        parts = [part for part, whole in _PARTS.items() if whole in names]
+        if any(map(given.get, names)):
+            saved = {name: text for name, text in saved.items() if name not in (*names, *parts)}
+        elif any(map(saved.get, names)):
+            given = {name: text for name, text in given.items() if name not in parts}
+    return {**saved, **given}
+
+
+def with_saved_variables(environment: Mapping[str, str], files: Iterable[Path]) -> Mapping[str, str]:
+    """`environment`, completed by these files of variables. An earlier file takes precedence."""
+    for file in files:
+        with contextlib.suppress(OSError, ValueError):  # only root can read them
+            environment = merge_variables(environment, systemd_syntax.variables(file.read_bytes()))
+    return environment
+
+
+def deployments_using(configuration: Configuration, location: Location) -> list[str]:
+    """The names of the deployments that store backups at `location`, and then of those that use the same bucket or server."""
+    places = [
+        (parse_location(place), deployment_name(cluster.name))
+        for cluster in configuration.clusters.values()
+        for place in cluster.places.values()
+    ]
+    storage = (location.scheme, location.host)
+    nearby = [name for place, name in places if place.host and (place.scheme, place.host) == storage]
+    return [*(name for place, name in places if place == location), *nearby]
