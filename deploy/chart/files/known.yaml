@@ -8,7 +8,10 @@ tiers:
 # DATA stands for the data directory of the distribution: `dataDir`, unless `cacert` is `authority` below another directory.
 companions:
   kubeadm:
+    dataDir: /etc/kubernetes
+    authority: /certs/etcd/ca.crt
     mounts:
+      DATA/certs: Directory
       /etc/kubernetes: DirectoryOrCreate
       /var/lib/kubelet/config.yaml: File
       /var/lib/kubelet/kubeadm-flags.env: File

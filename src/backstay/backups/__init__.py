@@ -4,6 +4,7 @@ create/      creates a repository, and one backup in it
 plain/       backups as dated, ordinary files
 archive/     every change between two backups
 companions/  the certificates and configuration that a restore needs beside etcd's data
+assessment/  judges each backup: current, readable and complete
 folder/      verifies a folder of other tools' snapshot files, and chooses one of them
 restore/     restores, verifies and drills a backup
 retention/   decides which backups stay, and prunes the others

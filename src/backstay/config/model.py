@@ -73,6 +73,10 @@ class Cluster:
     companion_recipients: tuple[str, ...] = ()
     maintain: bool = False
     max_key_loss: float = MAX_KEY_LOSS
+    keys_elsewhere: bool = False
+    """Whether a person keeps the keys of the cluster outside the backups."""
+    given_up: tuple[str, ...] = ()
+    """The keys of etcd whose values need not decrypt, and the files that a backup need not have."""
 
     @property
     def places(self) -> Mapping[str, str]:

@@ -51,7 +51,7 @@ _REPOSITORY: Keys = {
 }  # fmt: skip
 _CLUSTER_KEYS = (
     "endpoints", "tier", "repositories", "cacert", "cert", "key", "user", "site", "companions", "companion_recipients",
-    "maintain", "max_key_loss",
+    "keys_elsewhere", "given_up", "maintain", "max_key_loss",
 )  # fmt: skip
 _KEYS = {"": _SECTIONS, "tiers": tuple(_TIER), "repositories": tuple(_REPOSITORY), "clusters": _CLUSTER_KEYS}
 """The known keys of each section."""
@@ -185,6 +185,8 @@ class DocumentReader:
             "site": values.site,
             "companions": values.companions,
             "companion_recipients": values.companion_recipients,
+            "keys_elsewhere": values.flag,
+            "given_up": values.given_up,
             "maintain": values.flag,
             "max_key_loss": values.share,
         }

@@ -359,6 +359,11 @@ def _companion(written: str) -> str:
     return written if written.startswith("/") and "\0" not in written else choice(written, tuple(LAYOUTS))
 
 
+def given_up(value: object) -> tuple[str, ...]:
+    """Keys of etcd, and paths of files."""
+    return list_of(value, lambda one: str(path(one)), "keys of etcd or paths, which begin with a slash")
+
+
 def companion_recipients(value: object) -> tuple[str, ...]:
     """The only recipients that can read the companions."""
     return list_of(value, _companion_recipient, _RECIPIENT)

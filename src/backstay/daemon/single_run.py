@@ -26,6 +26,7 @@ from backstay.backups.agent.stalled_archives import stalled_archives
 from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports
+from backstay.backups.assessment.checks import changed_keys
 from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 from backstay.backups.deploy.deployment import metrics_name
 from backstay.backups.restore.drill_backup import drill_point
@@ -227,7 +228,8 @@ class SingleRun:
 
     @contextmanager
     def _read_cluster(self, options: ConnectionOptions, tools: Tools) -> Iterator[ReadCluster]:
-        with read_cluster(options, tools.spill, clock=tools.clock, progress=self._reporter.watch()) as source:
+        progress, is_named = self._reporter.watch(), self._options.connection.names_etcd
+        with read_cluster(options, tools.spill, clock=tools.clock, progress=progress, is_named=is_named) as source:
             if self._options.is_test:
                 from backstay.backups.agent.restore_test import restore_as_test
 
@@ -237,13 +239,15 @@ class SingleRun:
     def _agent(self, wiring: Wiring, turns: Turns | None = None) -> Agent[ReadCluster]:
         state = self._access.state_directory
         options = functools.cache(self._reach)
+        copies = {copy.name: copy for copy in wiring.copies(self._cluster, self._promise)}
         return Agent(
             self._promise,
-            wiring.copies(self._cluster, self._promise),
+            list(copies.values()),
             lambda: self._read_cluster(options(), wiring.tools),
             clock=wiring.tools.clock,
             workers=ThreadedWorkers(),
             has_other_history=lambda: has_other_history(state, self._cluster.name, options),
+            has_other_keys=lambda name: bool(changed_keys(copies[name].settings)),
             before_work=lambda: self._journal.begin_attempt(AGENT, self._clock.now()),
             recheck=copies_to_recheck(state, self._cluster.name),
             turns=turns,

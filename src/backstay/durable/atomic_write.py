@@ -42,6 +42,12 @@ class DurableFile:
         self._disk.write_at(self._descriptor, data, offset)
         self.size = max(self.size, offset + len(data))
 
+    def truncate(self) -> None:
+        """Empty the file, to write it again."""
+        os.ftruncate(self._descriptor, 0)
+        os.lseek(self._descriptor, 0, os.SEEK_SET)
+        self.size = 0
+
     def sync(self) -> None:
         """Wait until everything written so far is on stable storage."""
         self._disk.sync(self._descriptor)

@@ -38,6 +38,8 @@ class EndpointHealth:
     status: MemberStatus | None = None
     alarms: tuple[Alarm, ...] = ()
     problem: errors.BackstayError | None = None
+    read_revision: int | None = None
+    """The revision of the linearizable read; None if it has failed."""
 
     @property
     def is_healthy(self) -> bool:
@@ -103,15 +105,18 @@ def _check(client: Client) -> EndpointHealth:
     """The health of one endpoint: its status, a linearizable read, and the alarms."""
     (endpoint,) = client.options.endpoints
     status: MemberStatus | None = None
+    revision: int | None = None
     try:
         status = client.maintenance.status()
-        with contextlib.suppress(errors.PermissionDenied):  # if etcd can refuse the read, it has a quorum
-            client.kv.range(_HEALTH_KEY, keys_only=True)
-        return EndpointHealth(endpoint, status, client.maintenance.alarms())
+        try:
+            revision = client.kv.range(_HEALTH_KEY, keys_only=True).header.revision
+        except errors.PermissionDenied:  # if etcd can refuse the read, it has a quorum, and has caught up
+            revision = client.maintenance.status().header.revision
+        return EndpointHealth(endpoint, status, client.maintenance.alarms(), read_revision=revision)
     except (errors.CredentialsUnreadable, errors.CredentialsInvalid):
         raise  # a problem of this client, not of the endpoint
     except errors.BackstayError as problem:
-        return EndpointHealth(endpoint, status, (), problem)
+        return EndpointHealth(endpoint, status, (), problem, revision)
 
 
 def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:

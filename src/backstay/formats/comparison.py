@@ -4,7 +4,7 @@ Earlier releases refuse a manifest with an unknown field, and a second object co
 the comparison in the salt of the manifest's private part, which is public and signed:
 
     off  size  meaning
-    0    10    random
+    0    10    random, or with an `assessment`
     10   3     series
     13   3     number
     16   1     outcome: 1 continues, 2 break, 3 reverted, 4 not compared, 5 replaces

@@ -23,7 +23,9 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from enum import Enum
 
+from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.policy.retention.decide import kept_by_rules
+from backstay.policy.retention.last_readable import last_readable
 from backstay.policy.retention.policy import Policy
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -49,6 +51,7 @@ class Reason(Enum):
     RULE = "a rule of the tier keeps it"
     LAST = "one of the newest good ones"
     HIGHEST_REVISION = "the highest revision"
+    LAST_READABLE = "later backups cannot decrypt their values"
     NOTHING_NEWER = "no newer good one"
     NOT_OURS = "it has no .json of backstay; --remove-unrecorded removes such files"
     UNCOMPARED = "no later backup was compared with it; an empty file NAME.released beside it lets it expire"
@@ -85,6 +88,7 @@ class BackupFile:
     whose: Whose = Whose.OWN
     is_held: bool = False
     is_uncompared: bool = False
+    assessment: Assessment = NOT_ASSESSED
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +115,8 @@ class _Staying:
     @classmethod
     def of(cls, newest_first: Sequence[BackupFile], keep_last: int) -> _Staying:
         highest = max(newest_first, key=lambda file: (file.revision or 0, file.saved), default=None)
-        last = frozenset(file.name for file in newest_first[:keep_last])
+        current = [file for file in newest_first if not file.assessment.is_stale]
+        last = frozenset(file.name for file in (*newest_first[:keep_last], *current[:keep_last]))
         return cls(newest_first[0] if newest_first else None, last, "" if highest is None else highest.name)
 
 
@@ -123,7 +128,10 @@ def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> 
     every = _Staying.of(good, retention.keep_last)
     why = {file.name: _reason(file, ours if file.ours else every, now, retention) for file in ordered}
     removals = (Reason.EXPIRED, Reason.EXPIRED_BAD)
-    times = {file.name: file.saved for file in reversed(good) if file.ours and file.whose is Whose.OWN}
+    own = [file for file in reversed(good) if file.ours and file.whose is Whose.OWN]
+    readable = last_readable({file.name: file.assessment for file in own})
+    why |= {name: Reason.LAST_READABLE for name in readable if why[name] in removals}
+    times = {file.name: file.saved for file in own if not file.assessment.is_stale}
     if retention.policy is not None and times:
         by_rules = kept_by_rules(times, list(times.values()), retention.policy)
         why |= {name: Reason.RULE for name, _ in by_rules if why[name] in removals}

@@ -63,6 +63,7 @@ class Why(Enum):
     RETRY = "the last run failed"
     CLOCK = "all saved backups are from the future"
     HISTORY = "etcd does not continue the last backup"
+    KEYS = "the keys of the cluster have changed"
     REQUESTED = "it was requested"
 
 

@@ -15,6 +15,7 @@ from typing import TypeAlias
 from backstay.backups.agent.objectives import Promised, promised
 from backstay.backups.agent.plain_destination import PlainCopy
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backups.assessment.last_report import report_file
 from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.settings import BackupSettings
 from backstay.backups.plain.compress_encrypt import Sealing
@@ -76,6 +77,11 @@ class Wiring:
             root=self.access.root,
             companions=cluster.companions,
             companion_recipients=cluster.companion_recipients,
+            endpoints=cluster.endpoints,
+            cacert=cluster.cacert,
+            keys_elsewhere=cluster.keys_elsewhere,
+            given_up=cluster.given_up,
+            report_file=report_file(self.access.state_directory, cluster.name, entry.name),
             lock=entry.retention(cluster.tier) if entry.lock else None,
             has_archive=cluster.tier.archive is not None,
             max_key_loss=cluster.max_key_loss,

@@ -80,7 +80,9 @@ class ManualBackup:
         self._connection = configured_connection(cluster, self._connection, self._access.environment)
         self.settings = Wiring.of(self._access, SilentReporter()).settings(cluster, entry)
         if foreign := _why_foreign(self._request, cluster, entry):
-            self.settings = replace(self.settings, companions=(), has_archive=False, configured=None)
+            self.settings = replace(
+                self.settings, companions=(), endpoints=(), has_archive=False, configured=None, report_file=None
+            )
             if cluster.companions and not self._request.companions:
                 self._reporter.note(
                     f"the `companions` of {cluster.name} are not stored, because {foreign}; --with-companions stores them"
@@ -114,7 +116,8 @@ class ManualBackup:
         request, access = self._request, self._access
         parent = access.scratch(request.scratch)
         if request.source == LIVE:
-            with read_cluster(self.reach(), parent, clock=self._clock, progress=progress) as source:
+            is_named = request.connection.names_etcd
+            with read_cluster(self.reach(), parent, clock=self._clock, progress=progress, is_named=is_named) as source:
                 yield source
             return
         with (

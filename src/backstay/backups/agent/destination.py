@@ -17,6 +17,7 @@ from typing import Protocol, TypeVar
 
 from backstay import errors
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.record.entries import Entry
 from backstay.runtime.quick_dataclass import dataclass
@@ -176,6 +177,10 @@ class CopyState:
     """The id of each backup that cannot expire because its host has gone, and a sentence that says so."""
     recent: tuple[Entry, ...] = ()
     """What other hosts have recorded lately, oldest first."""
+    last_written: str = ""
+    """The backup that was made last. It is not `point` if it is stale."""
+    assessment: Assessment = NOT_ASSESSED
+    """That of `last_written`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -61,8 +61,6 @@ class CopyMemory:
     """When this host last made a point itself."""
     location: str = ""
     """Where the copy is. Empty in files of earlier releases."""
-    left_out: tuple[tuple[str, str], ...] = ()
-    """The companions that the last backup of this host lacks, each with the reason."""
     has_failed_drill: bool = False
     """Whether the last drill of this host has failed."""
 
@@ -295,7 +293,6 @@ def encode(memory: RunMemory) -> bytes:
                 "disputed": copy.disputed,
                 "own": _text(copy.own),
                 "location": copy.location,
-                "left_out": copy.left_out,
                 "failed_drill": copy.has_failed_drill,
             }
             for name, copy in memory.copies.items()
@@ -341,7 +338,6 @@ def _copy(value: Mapping[str, Any]) -> CopyMemory:
         disputed=int(value.get("disputed", 0)),
         own=_time(value.get("own")),
         location=str(value.get("location", "")),
-        left_out=tuple((str(path), str(why)) for path, why in value.get("left_out", ())),
         has_failed_drill=bool(value.get("failed_drill")),
     )
 

@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.backups.agent.destination import POINTS_VANISHED, CheckResult, CopyState, MaintenanceResult, Stored
 from backstay.backups.agent.plain_state import INTACT, plain_state
+from backstay.backups.assessment.checks import assess
+from backstay.backups.assessment.last_report import save_report
 from backstay.backups.create.settings import BackupSettings
 from backstay.backups.plain.breaks import (
     SavedState,
@@ -29,7 +31,7 @@ from backstay.backups.plain.breaks import (
 )
 from backstay.backups.plain.cleanup import clean
 from backstay.backups.plain.compress_encrypt import Sealing
-from backstay.backups.plain.destination import Destination, examine, flaw_of_bytes, origin_at
+from backstay.backups.plain.destination import Destination, assessment_at, examine, flaw_of_bytes, origin_at
 from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, record_name
 from backstay.backups.plain.origin import Origin
 from backstay.backups.plain.upload import pack
@@ -117,11 +119,18 @@ class OpenPlainCopy:
             return None
         if own := self._remembered():
             self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
-        return next((saved for _, saved, whose in self._recorded_backups(now, _LOOKED_AT) if whose is Whose.OWN), None)
+        for name, saved, whose in self._recorded_backups(now, _LOOKED_AT):
+            if whose is Whose.OWN and not assessment_at(self._destination, name).is_stale:
+                return saved
+        return None
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         copy = self._copy
         vanished = self._vanished_finding()
+        with source.open() as store:
+            companions, assessment, assessed = assess(source, store, copy.settings)
+        if assessment.is_stale and (same := self._stale_file_at(source.saved.revision)):
+            return Stored(same, 0, note="its member has no newer data", findings=assessed.findings)
         parcel = pack(
             source.saved,
             source.scratch / f"sealed-{copy.name}",
@@ -130,6 +139,8 @@ class OpenPlainCopy:
             disk=copy.disk,
             progress=SilentProgress(),
             cluster_name=copy.settings.cluster,
+            assessment=assessment,
+            companions=companions,
         )
         self._cluster = parcel.cluster
         with source.open() as store:
@@ -145,13 +156,20 @@ class OpenPlainCopy:
             self._destination, parcel, saved, now=taken, retention=copy.retention, disk=copy.disk
         )
         self._arrived = parcel.record.file
+        save_report(copy.settings.report_file, assessed, self._arrived)
         if uncompared is not None:
             raise uncompared
         for former in self._under_former_names():
             compare_renamed(self._destination, former, saved)
         gaps = gap_findings(examine(self._destination, self._cluster), copy.name, self._cluster, self._remembered())
-        findings = (*with_evidence(self.breaks(), broken), *gaps, *vanished)
+        findings = (*with_evidence(self.breaks(), broken), *assessed.findings, *gaps, *vanished)
         return Stored(parcel.record.file, parcel.record.size, findings=findings, needs_check=bool(vanished))
+
+    def _stale_file_at(self, revision: int) -> str:
+        """The last file, if it is stale and has this revision. Such a backup is repeated often, and would fill the storage."""
+        own = (held.file for held in examine(self._destination, self._cluster).backups if held.file.whose is Whose.OWN)
+        last = max(own, key=lambda file: file.name, default=None)
+        return last.name if last is not None and last.assessment.is_stale and last.revision == revision else ""
 
     def _vanished_finding(self) -> tuple[Finding, ...]:
         """Plain files need no set-up, so they would silently go into the empty directory below a disk that is not mounted."""

@@ -9,6 +9,7 @@ from backstay.backups.agent.repository_state import is_in_future
 from backstay.backups.plain.breaks import break_findings, gap_findings, revert_findings
 from backstay.backups.plain.destination import Destination, Holdings, uncompared_files
 from backstay.backups.plain.origin import Origin
+from backstay.formats.assessment import NOT_ASSESSED
 from backstay.history.last_backups import LastBackups
 from backstay.policy.plain_retention import Whose
 
@@ -26,7 +27,8 @@ def plain_state(
         one.file for one in recorded if cluster.whose(one.origin) is Whose.UNKNOWN
     ]
     dated = [file for file in own if file.good and not is_in_future(file.saved, now)]
-    newest = max(dated, key=lambda file: (file.saved, file.name), default=None)
+    dated.sort(key=lambda file: (file.saved, file.name), reverse=True)
+    newest = next((file for file in dated if not file.assessment.is_stale), None)
     waiting = uncompared_files(holdings.backups, holdings.released)
     breaks = break_findings(destination, name, cluster)
     return CopyState(
@@ -35,6 +37,8 @@ def plain_state(
         # Each backup is read back when it is made, so the time in its name is that of a verification.
         verified=Verified(point=newest.name, level=INTACT, time=newest.saved, engine=ENGINE) if newest else None,
         rebuilt=None,
+        last_written=dated[0].name if dated else "",
+        assessment=dated[0].assessment if dated else NOT_ASSESSED,
         damaged=tuple(file.name for file in own if not file.good and (newest is None or file.saved > newest.saved)),
         future=tuple((file.name, file.saved) for file in own if file.name in waiting and is_in_future(file.saved, now)),
         breaks=(*breaks, *(revert_findings(destination, name, host) if host is not None else ())),

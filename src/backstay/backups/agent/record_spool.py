@@ -20,7 +20,7 @@ from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import RUN_KILLED
 from backstay.durable import Disk, rewrite
 from backstay.repository.document_fields import Fields
-from backstay.repository.record.entries import Entry, Kind, decode_entry, encode_entry
+from backstay.repository.record.entries import STALE, Entry, Kind, decode_entry, encode_entry
 from backstay.repository.record.events import record
 from backstay.runtime.workers import Workers
 
@@ -35,6 +35,8 @@ def entries_of_run(report: AgentReport, plain_copies: Sequence[str]) -> Iterator
         outcome = outcomes.get(name)
         if (failure := report.source_failure if outcome is None else outcome.failure) is not None:
             yield Entry(kind=Kind.BACKUP, time=report.started, result=failure.kind.code, repository=name)
+        elif name in plain_copies and report.memory.of(name).problem == STALE:
+            yield Entry(kind=Kind.BACKUP, time=report.started, result=STALE, repository=name)
         elif name in plain_copies and (run := report.memory.of(name).last_good) is not None:
             yield Entry(kind=Kind.BACKUP, time=run.started, repository=name)
         if outcome is not None and outcome.maintenance is not None and (failure := outcome.maintenance.drill_failure):

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from backstay import errors
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.objectives import report_lifetime
+from backstay.formats.assessment import NOT_ASSESSED
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import gap_findings, left_behind, points_before_gaps, uncompared_points
 from backstay.repository.lineage.catalogue import BROKEN, Catalogue, is_authorized, listed_manifests, read_manifest
@@ -76,8 +77,11 @@ def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: dateti
     bad = [failures[point.id] for point in points if point.id in failures]
     drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
-    dated = Heads.of([point for point in points if not is_in_future(point.time, now)]).newest
+    past = [point for point in points if not is_in_future(point.time, now)]
+    dated = Heads.of([point for point in past if not point.assessment.is_stale]).newest
     return CopyState(
+        last_written=past[-1].id if past else "",
+        assessment=past[-1].assessment if past else NOT_ASSESSED,
         point=dated[-1].id if dated else "",
         newest=dated[-1].time if dated else None,
         future=tuple((head.id, head.time) for head in heads.newest if is_in_future(head.time, now)),
@@ -157,7 +161,7 @@ def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage
 
 
 def _back_to_head(repository: Repository, lineage: str, sequences: Sequence[int]) -> Iterator[Manifest]:
-    """The maintenance commits at the end of a lineage, the last one first, and then its newest backup."""
+    """The maintenance commits at the end of a lineage, the last one first, and then its newest backup that is not stale."""
     for sequence in reversed(sequences[-_LOOKED_AT:]):
         try:
             manifest = read_manifest(repository, lineage, sequence, None)
@@ -165,6 +169,6 @@ def _back_to_head(repository: Repository, lineage: str, sequences: Sequence[int]
             continue  # verification reports damage; it must not prevent a new backup
         if manifest.kind != BACKUP:
             yield manifest
-        elif is_authorized(repository, manifest):
+        elif is_authorized(repository, manifest) and not manifest.assessment.is_stale:
             yield manifest
             return

@@ -26,10 +26,10 @@ from backstay.backups.agent.destination import CheckResult, Copy, OwnMaintenance
 from backstay.backups.agent.journal import CopyMemory, RunMemory
 from backstay.backups.agent.objectives import LEAST_PATIENCE, Promised
 from backstay.backups.agent.turns import DueBackup, Turns
-from backstay.backups.companions.collect import LACKS
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.policy.schedule import NextRun, Run, Why, allowance, exposure, next_run
+from backstay.repository.record.entries import STALE
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import Workers, unexpected
@@ -144,6 +144,7 @@ class Agent(Generic[Source]):
     """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done.
 
     `has_other_history` tells whether the running etcd has left the history of the last backups, which then do not count.
+    `has_other_keys` tells whether the last backup in a copy lacks a key that the host has now.
     `before_work` is called if a backup is due. The copies in `recheck` are checked after their backup, even if no check is due.
     """
 
@@ -156,6 +157,7 @@ class Agent(Generic[Source]):
         clock: Clock,
         workers: Workers,
         has_other_history: Callable[[], bool] = lambda: False,
+        has_other_keys: Callable[[str], bool] = lambda _: False,
         before_work: Callable[[], None] = lambda: None,
         recheck: Collection[str] = (),
         turns: Turns | None = None,
@@ -164,6 +166,7 @@ class Agent(Generic[Source]):
         self._before_work = before_work
         self._recheck = recheck
         self._has_other_history = has_other_history
+        self._has_other_keys = has_other_keys
         self._promised = promised
         self._copies = {copy.name: copy for copy in copies}
         self._open_source = open_source
@@ -176,10 +179,10 @@ class Agent(Generic[Source]):
         memory, unreachable = self._ask_unknown_copies(memory, now)
         plan = self._decide(memory, now, unreachable)
         working = [name for name in self._copies if not memory.of(name).failures]  # the others have their own pace
+        urgent = dict.fromkeys(filter(self._has_other_keys, working), Why.KEYS)
         if working and self._has_other_history():
-            due = {**plan.due, **dict.fromkeys(working, Why.HISTORY)}
-            return replace(plan, due=due, timeout=self._promised.copy_timeout)
-        return plan
+            urgent = dict.fromkeys(working, Why.HISTORY)
+        return replace(plan, due={**plan.due, **urgent}, timeout=self._promised.copy_timeout) if urgent else plan
 
     def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
         """Make every backup that is due. With `at_once`, every place gets a backup now and verifies its new ones."""
@@ -192,7 +195,7 @@ class Agent(Generic[Source]):
             unverified = {name: replace(plan.memory.of(name), checked=None) for name in self._copies}
             due = dict.fromkeys(self._copies, Why.REQUESTED)
             plan = replace(plan, due=due, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
-        elif plan.due and Why.HISTORY not in plan.due.values():
+        elif plan.due and {Why.HISTORY, Why.KEYS}.isdisjoint(plan.due.values()):
             plan, outcomes = self._ask_due_copies(plan)
         for name, why in plan.due.items():
             _log.info("a backup is due in %s: %s", name, why.value)
@@ -447,11 +450,12 @@ def _updated_memory(
     problem = source_failure if outcome is None else outcome.failure
     # The duration comes from a monotonic clock, because the system clock may have been set meanwhile.
     ended = taken + timedelta(seconds=outcome.seconds if outcome is not None and problem is None else seconds)
-    memory = memory.after(Run(taken, ended, good=problem is None), "" if problem is None else problem.kind.code)
-    if problem is None:
-        found = outcome.findings if outcome is not None else ()
-        left_out = tuple((finding.subject, finding.evidence) for finding in found if finding.code in LACKS)
-        memory = replace(memory, own=taken, left_out=left_out)
+    code = "" if problem is None else problem.kind.code
+    if outcome is not None and any(finding.code == STALE for finding in outcome.findings):
+        code = STALE  # it counts for no RPO, so it is repeated like a failed one
+    memory = memory.after(Run(taken, ended, good=not code), code)
+    if not code:
+        memory = replace(memory, own=taken)
     if outcome is None or outcome.check is None:
         return memory
     check = outcome.check

@@ -15,8 +15,10 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent.destination import POINTS_DISPUTED, CopyState, Verified
+from backstay.backups.agent.last_assessments import assessment_findings, describe_newest
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
+from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.known_values import known
@@ -24,7 +26,7 @@ from backstay.errors.suggest import advice
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.points.name_conflicts import NAME_SHARED
-from backstay.repository.record.entries import OK, RETIRED, Entry, Kind
+from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
 from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
@@ -254,6 +256,7 @@ class HostState:
 
     problems: tuple[Problem, ...] = ()
     lacking: tuple[Finding, ...] = ()
+    reports: Mapping[str, AssessmentReport] = field(default_factory=dict)
     is_running: bool = False
 
 
@@ -300,6 +303,8 @@ class ClusterStatus:
     """The entry of the record with which the promise to this cluster has ended, unless backups have followed it."""
     config: str = ""
     """The configuration file of this cluster, if another file in the same list has a cluster of the same name."""
+    assessed: str = ""
+    """What was found about the last backup, as a sentence; empty without a backup."""
 
     @property
     def label(self) -> str:
@@ -397,7 +402,9 @@ def judge(
     retired = _retirement(entries, _newest(copies)) if promised is None else None
     rpo = promised.rpo if promised is not None else None if retired else recorded_rpo
     valid = [entry for entry in entries if rpo is not None and abs(now - entry.time) <= report_lifetime(rpo)]
+    states = [copy.state for copy in copies if copy.state is not None]
     status = ClusterStatus(
+        assessed=describe_newest(states, host.reports),
         cluster=cluster,
         now=now,
         promised=promised,
@@ -413,7 +420,12 @@ def judge(
     with known(cluster=cluster, repository=first):
         attempts = _attempt_findings(status.copies)
         of_hosts = _host_findings(cluster, host, valid) | _unread_findings(copies, valid)
-        findings = (*_storage_findings(status), *attempts, *of_hosts)
+        findings = (
+            *assessment_findings(cluster, states, host.reports, host.lacking),
+            *_storage_findings(status),
+            *attempts,
+            *of_hosts,
+        )
     return replace(status, findings=findings, causes={**attempts, **of_hosts})
 
 
@@ -460,7 +472,8 @@ def _storage_findings(status: ClusterStatus) -> list[Finding]:
     if newest is None and states and not any(state.future for state in states) and status.retired is None:
         read = [copy.name for copy in copies if copy.state is not None]
         where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
-        found.append(NOTHING_SAVED.at(cluster, f"there is no backup {where}"))
+        backup = "current backup" if any(state.last_written for state in states) else "backup"
+        found.append(NOTHING_SAVED.at(cluster, f"there is no {backup} {where}"))
     found += _rpo_findings(status)
     if promised is not None:
         found += [*_drill_findings(status, promised), *_copies_missing(status, promised)]
@@ -517,7 +530,7 @@ def _attempt_findings(copies: Sequence[CopyStatus]) -> dict[Finding, Cause]:
     return {
         _attempts_finding(copy, copy.attempts): Cause(copy.attempts.code, copy.attempts.host)
         for copy in copies
-        if copy.attempts is not None
+        if copy.attempts is not None and copy.attempts.code != STALE
     }
 
 

@@ -9,10 +9,12 @@ from backstay import errors
 from backstay.backups.agent import status as verdict
 from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.status import ClusterStatus
+from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE
 from backstay.history.findings import BACKUP_UNCOMPARED
 from backstay.repository.points.name_conflicts import NAME_SHARED
 from backstay.repository.record.entries import Entry
 from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
+from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.text.plural import plural
 from backstay.text.times import day_text, moment_text
 
@@ -20,6 +22,9 @@ _PHRASES = {
     HISTORY_BREAK.code: "etcd has lost data",
     BACKUP_UNCOMPARED.code: "a backup in {} was not compared with the later ones",
     verdict.BACKUP_IN_FUTURE.code: "the last backup in {} is dated in the future",
+    SNAPSHOT_STALE.code: "the last backup may lack the newest writes",
+    BACKUP_UNREADABLE.code: "the last backup cannot decrypt its own values",
+    BACKUP_INCOMPLETE.code: "the last backup lacks a file",
     NAME_SHARED.code: "two clusters have this name in {}",
     POINTS_DISPUTED.code: "backups in {} were wrongly marked for deletion",
     verdict.ARCHIVE_BEHIND.code: "the archive in {} is behind",

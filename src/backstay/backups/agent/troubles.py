@@ -38,6 +38,7 @@ from backstay.backups.agent.status import (
     UNIT_FAILED,
     ClusterStatus,
 )
+from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE
 from backstay.backups.companions.collect import LACKS
 from backstay.backups.create.create import SLOT_MISSING
 from backstay.backups.retention.object_lock import NOT_LOCKED
@@ -46,6 +47,7 @@ from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
 from backstay.repository.notes.turns import Heartbeat
+from backstay.repository.record.entries import STALE
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.snapshot.verify import Level
 from backstay.text.values import span_text
@@ -60,6 +62,8 @@ _WITH_OWN_TOPIC = frozenset(
     kind.code
     for kind in (HISTORY_BREAK, TROUBLE_OPEN, verdict.ATTEMPT_FAILED, verdict.ARCHIVE_BEHIND, verdict.ARCHIVE_FAILING)
 )
+_URGENT = (BACKUP_UNREADABLE.code, STALE)
+"""An alert about a storage that fails does not explain these."""
 _OF_FAILED_CHECKS = (
     verdict.COPY_TAMPERED,
     verdict.DELETION_OVERDUE,
@@ -72,7 +76,7 @@ _OF_FAILED_CHECKS = (
 _EXPLAINED_BY = {
     CHECKS: {kind.code for kind in _OF_FAILED_CHECKS},
     MAINTENANCE: {kind.code for kind in _OF_FAILED_CHECKS},
-    PROMISES: {RTO_BREACHED.code, *LACKS},
+    PROMISES: {RTO_BREACHED.code, BACKUP_INCOMPLETE.code, *LACKS},
     RETENTION: {POINTS_DISPUTED.code, verdict.DELETION_OVERDUE.code},
 }
 """The troubles of the verdict that an open alert of another topic explains. One about failing backups explains all."""
@@ -198,13 +202,13 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat]) -> Trouble:
 
 def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Collection[str]) -> Trouble:
     """The troubles of the verdict that no other alert covers. Those whose keys are in `told` stay until they end."""
-    is_failing = BACKUPS in open_topics or any(copy.attempts is not None for copy in status.copies)
+    is_failing = BACKUPS in open_topics or any(found.code == verdict.ATTEMPT_FAILED.code for found in status.findings)
     explained = {code for topic in open_topics for code in _EXPLAINED_BY.get(topic, ())}
     return Trouble.of(
         problem
         for problem in problems_of(status)
         if problem.code not in _WITH_OWN_TOPIC
-        and (problem.key in told or not (is_failing or problem.code in explained))
+        and (problem.key in told or problem.code in _URGENT or not (is_failing or problem.code in explained))
     )
 
 

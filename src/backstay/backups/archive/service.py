@@ -23,6 +23,8 @@ from backstay.backups.archive.root_backup import archive_directory, newest_root
 from backstay.backups.archive.spool import MOST_BYTES, Spool
 from backstay.backups.archive.trust import refresh_trust
 from backstay.backups.archive.uploader import Sender
+from backstay.backups.assessment.checks import changed_keys
+from backstay.backups.companions.paths import ENCRYPTION
 from backstay.backups.create.create import BackupTarget, create_backup, trusted_key
 from backstay.backups.create.host_state import WriterState, lock_file
 from backstay.backups.create.live_snapshot import read_cluster
@@ -124,12 +126,22 @@ def _follow(
     state.pin(repository.description.root)
     trusted_key(repository, state)
     renewal = _Renewal(job, backups.clock, is_stopped)
+    keys_read = backups.clock.monotonic()
+
+    def is_backup_due() -> bool:
+        """The archive must not run ahead of the keys, so they are read once for each batch."""
+        nonlocal keys_read
+        if backups.clock.monotonic() - keys_read < intervals.batch:
+            return follower.wants_backup()
+        keys_read = backups.clock.monotonic()
+        return follower.wants_backup() or bool(changed_keys(job.settings, (ENCRYPTION,)))
+
     with (
         opened_follower(
             repository, state, job.settings.cluster, members, backups.make_base,
             clock=backups.clock, entropy=backups.entropy, spill=job.scratch, intervals=intervals,
         ) as follower,
-        DailyBackups(follower.wants_backup, partial(backups.make_beside, follower), intervals) as daily,
+        DailyBackups(is_backup_due, partial(backups.make_beside, follower), intervals) as daily,
     ):  # fmt: skip
 
         def report_status(status: FollowerStatus) -> None:

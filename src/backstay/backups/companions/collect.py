@@ -184,7 +184,7 @@ def _of_missing(place: Place) -> Finding:
         place.pattern,
         f"{place.named_by} names this file, but the file does not exist{loss}",
         remedy="put the file back, or run the backup on a host that has it; for a pod, add its path to `companions` in "
-        "backstay.toml, so that it is mounted",
+        "backstay.toml, so that it is mounted. If no restore needs it, add its path to `given_up` there",
     )
 
 

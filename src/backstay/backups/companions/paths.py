@@ -5,7 +5,7 @@ This module has only the table, because every command that reads backstay.toml l
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 PKI = "pki"
@@ -15,6 +15,9 @@ KUBECONFIG = "kubeconfig"
 TOKEN = "token"
 CONFIGURATION = "configuration"
 OTHER = "other"
+
+KUBELET_INSTANCE = "/var/lib/kubelet/instance-config.yaml"
+"""Only newer releases of kubeadm write this file, so a pod can mount it only if `companions` names it."""
 
 DATA = "DATA"
 """In `mounts`, this word stands for the data directory of the distribution."""
@@ -52,7 +55,10 @@ LAYOUTS: Mapping[str, CompanionLayout] = {
             "/var/lib/kubelet/config.yaml": _FILE,
             "/var/lib/kubelet/kubeadm-flags.env": _FILE,
             "/var/lib/kubelet/pki": _OPTIONAL,
+            f"{DATA}/certs": _DIRECTORY,  # for minikube; by default, the first path includes it
         },
+        "/etc/kubernetes",
+        "/certs/etcd/ca.crt",
     ),
     "k3s": _rancher("k3s"),
     "rke2": _rancher("rke2"),
@@ -77,3 +83,10 @@ LAYOUTS: Mapping[str, CompanionLayout] = {
     "etcd": CompanionLayout((CONFIGURATION,), _UNITS),
 }
 """The layouts by name. `etcd` is any other etcd: a unit or a container, and a control plane that runs as units beside it."""
+
+_SERVICE_ACCOUNT_KEYS = ("/sa.key", "/service.key", "/serviceaccount.key")
+
+
+def has_cluster_keys(paths: Iterable[str]) -> bool:
+    """Whether these companions are those of an API server. A host with only etcd has certificates too."""
+    return any("kube-apiserver" in path or path.endswith(_SERVICE_ACCOUNT_KEYS) for path in paths)

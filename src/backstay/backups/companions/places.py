@@ -7,20 +7,30 @@ names. If several places match a file, the first decides its kind. This module r
 from __future__ import annotations
 
 import contextlib
+import os
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice, pairwise
 from pathlib import Path
 from typing import NamedTuple
 
-from backstay.backups.companions.paths import CONFIGURATION, ENCRYPTION, KUBECONFIG, LAYOUTS, MANIFEST, PKI, TOKEN
+from backstay.backups.companions.paths import (
+    CONFIGURATION,
+    ENCRYPTION,
+    KUBECONFIG,
+    KUBELET_INSTANCE,
+    LAYOUTS,
+    MANIFEST,
+    PKI,
+    TOKEN,
+)
 from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import (
     EtcdHost,
     HostFiles,
     Installation,
     InstallationKind,
-    etcd_flags,
     k0s_snap,
     k3s_rke2,
     microk8s,
@@ -33,9 +43,12 @@ STATIC_POD_RESOURCES = "/etc/kubernetes/static-pod-resources"
 """OpenShift has a directory here for each revision of each static pod."""
 
 _ENCRYPTION_FLAG = "encryption-provider-config"
-_ENCRYPTION_SETTING = re.compile(rf"""^[^#\n]*?{_ENCRYPTION_FLAG}["']?(?:=|:?\s+)["']?(/[^\s"',\]}}]+)""", re.MULTILINE)
+_ENCRYPTION_SETTING = re.compile(
+    r"""^[^#\n]*?encryption[-_]provider[-_]config["']?(?:=|:?\s+)["']?(/[^\s"',\]}]+)""", re.MULTILINE
+)
 _FILE_FLAG = re.compile(r"(?!log-|encryption-(?!provider)).*(?:file|config|-key|-certificate|-authority)")
 """The flags that name a file to store. Backups never contain the key with which `backstay serve` encrypts their values."""
+_PATH = re.compile(r"/|\./|(?:etc|var|opt|srv)/")
 _DIRECTORY_FIELD = "staticManifestsDir"
 """Names a directory of admission policies. The API server does not start without it."""
 _FILE_FIELDS = frozenset((
@@ -46,6 +59,16 @@ _FILE_FIELDS = frozenset((
 _PKI_ENDINGS = (".crt", ".key", ".pem", ".pub")
 _ETCD_ENVIRONMENT, _ETCD_CERTIFICATES = "/etc/etcd.env", "/etc/ssl/etcd/ssl"
 """Only kubespray has both."""
+_REPEATED_FLAGS = ("service-account-key-file", "tls-sni-cert-key")
+"""Each occurrence adds files. Of any other flag, the last one counts."""
+_OF_SYSTEM = re.compile(
+    r"/(?:etc|var|var/lib)?|/etc/(?:hosts|hostname|localtime|timezone|resolv\.conf|machine-id|os-release|passwd|group|ssl|pki)"
+    r"|/(?:boot|dev|proc|run|sys|tmp|s?bin|lib|lib64|usr(?!/local/etc)|var/(?:log|run|cache|tmp)"
+    r"|etc/(?:ssl/certs|ca-certificates|pki/ca-trust|pki/tls/certs))(?:/.*)?|.*\.(?:log|sock|lock)"
+)
+"""Mounts that every machine has of its own, and that a recovery must not replace."""
+_MOST_SETTINGS, _MOST_SETTINGS_BYTES = 200, 8 << 20
+"""A mounted directory with more holds a pod's data, and not its settings."""
 
 
 class Place(NamedTuple):
@@ -103,13 +126,14 @@ def _kubeadm(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
     yield Place("/var/lib/kubelet/pki/*", KUBECONFIG)  # kubelet.conf has only the path of its certificate
     for path in (
         "/var/lib/kubelet/config.yaml",
-        "/var/lib/kubelet/instance-config.yaml",
+        KUBELET_INSTANCE,
         "/var/lib/kubelet/kubeadm-flags.env",
         "/etc/default/kubelet",
         "/etc/sysconfig/kubelet",
         "/etc/backstay/backstay.toml",
     ):
         yield Place(path, CONFIGURATION)
+    yield from _of_mounts(files, found)
 
 
 def _kubespray(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
@@ -211,6 +235,46 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
             yield from _of_unit(files, program)
 
 
+def _of_mounts(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
+    """The files that static pods mount, such as the settings of a load balancer.
+
+    The flags of the control plane say which files of its directories matter. A store's mounts have its data, and may have its key.
+    """
+    for manifest in files.names(files.host_path(found.manifests), "[!.]*"):
+        with contextlib.suppress(OSError, ValueError):  # discovery reports it
+            for container in read_pod(files.read(manifest)).containers:
+                programs = [name for name in (*CONTROL_PLANE, "backstay") if container.arguments_of(name) is not None]
+                if "etcd" in programs or "backstay" in programs:
+                    continue
+                for path in (posixpath.normpath(mount.outside) for mount in container.mounts if mount.outside):
+                    if _OF_SYSTEM.fullmatch(path):
+                        continue
+                    if files.is_file(path) or not (programs or os.path.exists(files.path(path))):
+                        yield Place(path, CONFIGURATION, f"the static pod {container.name}")
+                    elif not programs and _has_only_settings(files, path):
+                        yield Place(f"{path}/**", CONFIGURATION)
+
+
+def _has_only_settings(files: HostFiles, directory: str) -> bool:
+    sizes = [path.lstat().st_size for path in islice(files.path(directory).rglob("*"), _MOST_SETTINGS + 1)]
+    return len(sizes) <= _MOST_SETTINGS and sum(sizes) <= _MOST_SETTINGS_BYTES
+
+
+def _file_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Each flag that names a file, with its path. Kubernetes' programs read `_` as `-`, and start in the root directory."""
+    values: dict[str, list[str]] = {}
+    for word, following in pairwise((*words, "")):
+        name, equals, value = word.partition("=")
+        flag = name.lstrip("-").replace("_", "-")
+        if word.startswith("-") and _FILE_FLAG.fullmatch(flag):
+            earlier = values.get(flag, []) if flag in _REPEATED_FLAGS else []
+            values[flag] = [*earlier, value if equals else following]
+    for flag, own in values.items():
+        if flag == "tls-sni-cert-key":  # CERTIFICATE,KEY:DOMAINS
+            own = [path.strip() for pair in own for path in pair.partition(":")[0].split(",")]
+        yield from ((flag, posixpath.normpath(posixpath.join("/", path))) for path in own if _PATH.match(path))
+
+
 def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
     """The files that the flags of a program's unit name, and the parts of the unit that no package has installed."""
     unit = systemd_unit.find_unit(files, f"{program}.service")
@@ -224,17 +288,17 @@ def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
 def _of_flags(
     files: HostFiles, program: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
 ) -> Iterator[Place]:
-    """The files that flags name. Keys and certificates of the control plane's own programs must exist."""
-    for flag, value in etcd_flags.of_words(words).items():
-        if not value.startswith("/") or _FILE_FLAG.fullmatch(flag) is None:
-            continue
+    """The files that flags name. Keys and certificates of the control plane's programs must exist, and all of the API server."""
+    for flag, value in _file_flags(words):
         if flag == _ENCRYPTION_FLAG:
             kind = ENCRYPTION
         elif value.endswith(_PKI_ENDINGS):
             kind = PKI
         else:
             kind = KUBECONFIG if flag.endswith("kubeconfig") else CONFIGURATION
-        is_needed = program in CONTROL_PLANE and kind in (ENCRYPTION, PKI)
+        is_needed = program == "kube-apiserver" or (program in CONTROL_PLANE and kind in (ENCRYPTION, PKI))
+        if program == "kube-apiserver" and flag.endswith("ca-file"):
+            yield from (Place(key, PKI) for key in keys_of(on_host(value) or value))
         yield Place(on_host(value) or value, kind, f"--{flag} of {program}" if is_needed else "")
         if program in CONTROL_PLANE and flag.endswith(("config", "config-file")) and kind != ENCRYPTION:
             yield from _of_configuration(files, value, on_host)

@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 from backstay.backups.companions.paths import ENCRYPTION, LAYOUTS, PKI, TOKEN
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.formats import mvcc
+from backstay.formats.assessment import Answer
 from backstay.formats.encryption_metadata import KEY_PREFIX, name_of
 from backstay.repository import object_names
 from backstay.repository.lineage.manifest import Manifest, PointFacts
@@ -71,6 +72,13 @@ KIT_NEEDS_SERVICE = declare(
     "Values in the backup are encrypted with a key of a key-management service (KMS). A restore needs this "
     "service and its key too.",
     "make sure that the key in the KMS is not deleted together with the cluster",
+)
+KIT_SECOND_KEY = declare(
+    "kit-second-key",
+    Severity.NOTE,
+    "The certificates and keys in the backup are encrypted to `companion_recipients`. A new machine needs one of their private "
+    "keys too.",
+    "keep that key as safe as the recovery kit, and give both to `recover` with --identity",
 )
 KIT_TOKEN_MISSING = declare(
     "kit-token-missing",
@@ -161,9 +169,17 @@ def judge(kit: Kit, *, now: datetime, within: timedelta = PROVEN_WITHIN) -> tupl
     return (*found, *_judge_contents(kit))
 
 
+def second_key_findings(backup: str, companions: Listing | None) -> list[Finding]:
+    """The note that the keys of the repository do not open the `companions`."""
+    if companions is None or not companions.recipients:
+        return []
+    keys = " or ".join(companions.recipients)
+    return [KIT_SECOND_KEY.at(backup, f"for its certificates, a new machine needs a second key: that of {keys}")]
+
+
 def _judge_contents(kit: Kit) -> list[Finding]:
-    found: list[Finding] = []
-    where = kit.point.id
+    where, assessment = kit.point.id, kit.point.assessment
+    found = second_key_findings(where, kit.companions)
     layouts = set(kit.companions.layouts) if kit.companions is not None else set()
     if PKI not in kit.kinds:
         found.append(
@@ -174,12 +190,14 @@ def _judge_contents(kit: Kit) -> list[Finding]:
                 else "no certificates were stored with the backup",
             )
         )
+    elif assessment.complete is Answer.ELSEWHERE:
+        found.append(KIT_PKI_MISSING.at(where, "the backup has the certificates of etcd, but not those of Kubernetes"))
     store_keys = sorted(provider for provider in kit.providers or () if provider.startswith(KEY_PREFIX))
     if store_keys:
         found.append(KIT_STORE_KEY.at(where, f"names of the keys that encrypted the values: {', '.join(store_keys)}"))
     if providers := (kit.providers or frozenset()) - {*store_keys}:
         text = ", ".join(sorted(providers))
-        if ENCRYPTION not in kit.kinds:
+        if ENCRYPTION not in kit.kinds and assessment.readable in (Answer.NO, Answer.UNKNOWN):
             found.append(KIT_ENCRYPTION_MISSING.at(where, f"no key for the values encrypted by {text}"))
         if "kms" in providers:
             found.append(KIT_NEEDS_SERVICE.at(where, f"values are encrypted by {text}"))

@@ -12,9 +12,10 @@ again, and raises an error if that fails too.
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable, Hashable
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar, cast
 
 from backstay.errors import BackstayError
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
@@ -33,6 +34,9 @@ class Computed(NamedTuple):
     file: CanonicalFile
 
 
+Result = TypeVar("Result")
+
+
 class _LeftError(Exception):
     """The caller no longer needs the file."""
 
@@ -47,6 +51,7 @@ class Computing(Closing):
         self._thread: ThreadPoolExecutor | None = None
         self._building: Future[CanonicalFile] | None = None
         self._fingerprint: Fingerprint | None = None
+        self._results: dict[Hashable, object] = {}
         self._is_left = False
 
     def close(self) -> None:
@@ -80,6 +85,13 @@ class Computing(Closing):
                 known = self._computed.classification if self._computed is not None else self._classification
                 self._fingerprint = fingerprint_of(store, known.index if known is not None else None)
             return self._fingerprint
+
+    def once(self, name: Hashable, work: Callable[[], Result]) -> Result:
+        """The result of `work`, which only the first caller with this `name` does."""
+        with self._lock:
+            if name not in self._results:
+                self._results[name] = work()
+            return cast(Result, self._results[name])
 
     def _build(self, path: Path) -> CanonicalFile:
         with open_file(path) as store:

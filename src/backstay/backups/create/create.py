@@ -2,6 +2,7 @@
 
 inspect   check structure, records and HashKV; refuse an unsound store
 compute   find the records to keep and their digests; build and hash the canonical file, without writing it (`changed_records`)
+assess    judge whether the backup is current, readable and complete (`backups.assessment`)
 commit    write the runs, the companions and the manifest (`repository.points.writer`)
 hold      keep the backup before this one, if this one does not continue it (`comparison`)
 remember  store the memory of this point, which makes the next backup incremental
@@ -12,13 +13,15 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import replace
-from datetime import datetime
+from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.archive.root_backup import archive_directory, expect_archive, put_root
 from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
+from backstay.backups.assessment.checks import assess
+from backstay.backups.assessment.last_report import save_report
 from backstay.backups.create.comparison import BACKUP_NOT_REMEMBERED, Comparer
 from backstay.backups.create.continuity import first_lineage
 from backstay.backups.create.host_state import WriterState
@@ -184,9 +187,9 @@ def _commit(
     cluster, clock, entropy = settings.cluster, target.clock, target.entropy
     began = clock.monotonic()
     key = trusted_key(repository, state)
-    companions, left_out = settings.read_companions()
     hash_kv = _prove(source, store, progress)
     progress.begin("computing the file", None)
+    companions, assessment, assessed = assess(source, store, settings)
     if native.absent is None:
         source.computing.fingerprint(store)  # while a thread still builds the file
     classification, built = source.computing.of(store)
@@ -209,7 +212,9 @@ def _commit(
         endpoint=source.described.get("endpoint", ""),
     )
     comparer = Comparer(repository, state, cluster, settings.max_key_loss, clock, entropy, settings.counts_elsewhere)
-    compared = comparer.begin(new, memory, options.began or now)
+    # The data of a stale snapshot may be of any age, so it is no break if the last backup has overtaken it.
+    read_since = datetime.min.replace(tzinfo=UTC) if assessment.is_stale else options.began or now
+    compared = comparer.begin(new, memory, read_since)
     continuity = compared.continuity
     if memory is not None and compared.adopted_lineage not in ("", memory.lineage):
         memory = None
@@ -229,6 +234,7 @@ def _commit(
         lineage=lineage,
         differs=options.differs or continuity.differs,
         next_lineage=continuity.lineage,
+        assessment=assessment,
         comparison=compared.comparison,
         archived=SpooledHistory(archive_directory(state.directory, cluster), repository, clock, patience),
     )
@@ -237,9 +243,11 @@ def _commit(
     memory = None  # free the old memory before the new one is stored: with millions of records, each is large
     comparer.finish(compared, committed.manifest)
     forgotten = _remember(state, committed, companions, entropy)
-    _tell_archive(state, committed, store)
+    save_report(settings.report_file, assessed, committed.manifest.id)
+    if not continuity.is_overtaken:
+        _tell_archive(state, committed, store)
     unstored = {finding.code: finding for finding in (*comparer.findings, *forgotten)}
-    findings = (*left_out, *_missing_slots(repository, committed.manifest), *unstored.values())
+    findings = (*assessed.findings, *_missing_slots(repository, committed.manifest), *unstored.values())
     seconds = clock.monotonic() - began
     recoveries = recovery_entries(repository, committed.manifest, fingerprint, remembered)
     record_backup(

@@ -11,6 +11,7 @@ from typing import TypeAlias
 from backstay.backups.create.changed_records import Computing
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.formats.assessment import Answer
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import OpenedStore, open_file
@@ -32,6 +33,11 @@ class ReadCluster:
     computing: Computing = field(default_factory=Computing)
     """Computes the facts that every repository needs, once."""
 
+    @property
+    def current(self) -> Answer:
+        """Whether the snapshot has the newest writes."""
+        return Answer.YES if self.saved.is_current else Answer.NO
+
     def open(self) -> AbstractContextManager[OpenedStore]:
         """Open the snapshot. Each copy does so in its own thread."""
         return open_file(self.path)
@@ -44,6 +50,7 @@ class NamedStore:
     store: OpenedStore
     scratch: Path
     computing: Computing
+    current: Answer = Answer.UNKNOWN
 
     @property
     def described(self) -> Mapping[str, str]:
@@ -60,14 +67,14 @@ BackupSource: TypeAlias = ReadCluster | NamedStore
 
 @contextmanager
 def read_cluster(
-    options: ConnectionOptions, parent: Path, *, clock: Clock, progress: Progress
+    options: ConnectionOptions, parent: Path, *, clock: Clock, progress: Progress, is_named: bool = False
 ) -> Iterator[ReadCluster]:
-    """Save a snapshot, and close the connection. Raises the errors of choosing a member and of saving.
+    """Save a snapshot, and close the connection. `is_named` as in `running_source`. Raises its errors, and those of saving.
 
     The snapshot is on the disk of `parent`, unencrypted. The file has no name, so it disappears with this process.
     """
     with scratch_directory(parent) as directory, Computing() as computing, ExitStack() as stack:
-        with running_source(options, clock=clock, with_others=True) as member:
+        with running_source(options, clock=clock, is_named=is_named) as member:
             tell_detail(member.why)
             saved = stack.enter_context(
                 saved_without_name(

@@ -26,6 +26,13 @@ class BackupSettings:
     """The root directory of the host that has the companions."""
     companions: tuple[str, ...] = ()
     companion_recipients: tuple[str, ...] = ()
+    endpoints: tuple[str, ...] = ()
+    cacert: Path | None = None
+    """With `endpoints`, it shows whether the cluster is that of this host."""
+    keys_elsewhere: bool = False
+    given_up: tuple[str, ...] = ()
+    report_file: Path | None = None
+    """Where this host keeps the details of its last assessment."""
     lock: Policy | None = None
     """If set, the storage locks new objects for as long as this policy may need them."""
     has_archive: bool = False

@@ -93,6 +93,7 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
         )
     cluster = _chosen_cluster(found, folder, cluster_name)
     fitting = _oldest_first([file for file in found.files_of(cluster) if wanted.fits(file)], cluster, folder)
+    fitting = [file for place, file in enumerate(fitting) if not _is_outdated(file, fitting[:place])]
     if len(fitting) <= wanted.back:
         _refuse_unreadable([file for file in found.files if wanted.fits(file)], None)
         raise _not_found(found, cluster, folder, wanted)
@@ -102,6 +103,10 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
     bad = [other for other in may_be_newer if wanted.fits(other) and not other.is_usable]
     _refuse_unreadable([other for other in bad if other.time > file.time], file)
     return Choice(file, cluster, tuple(other for other in reversed(bad) if other.outcome is not Outcome.UNREAD))
+
+
+def _is_outdated(file: SnapshotFile, earlier: Sequence[SnapshotFile]) -> bool:
+    return file.is_stale and any(_revision(other) > _revision(file) for other in earlier)
 
 
 def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:

@@ -22,6 +22,7 @@ from itertools import islice
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.plain.file_names import COMPANIONS, HOLD_SUFFIX, RELEASE_SUFFIX
 from backstay.durable import scratch_directory
 from backstay.formats.data_directory import DATABASE, MEMBER, SNAP
 from backstay.repository.object_names import DESCRIPTION
@@ -240,7 +241,7 @@ def _look(path: Path, *, is_named: bool) -> Candidate:
 
 
 def _judge(path: Path, size: int, changed: float, beginning: Callable[[], Glance], *, is_named: bool) -> Candidate:
-    if not is_named and path.suffix.lower() in _BESIDE:
+    if not is_named and (path.suffix.lower() in (*_BESIDE, HOLD_SUFFIX, RELEASE_SUFFIX) or COMPANIONS in path.name):
         return Candidate(path, FileRole.BESIDE, size, changed)
     may_be_one = is_named or _is_named_like_snapshot(path)
     if not is_named and is_unfinished(path.name):

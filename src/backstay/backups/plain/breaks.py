@@ -52,6 +52,7 @@ from backstay.history.fingerprint import Fingerprint, file_digest
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups, Memory
 from backstay.history.proof import StoredBackup, before_breaks
+from backstay.history.relation import Relation, compare
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, suspicion_finding
 from backstay.text.values import hex_id
@@ -97,6 +98,13 @@ def store_compared(
     record, location = parcel.record, destination.store.location
     cluster = parcel.cluster.name or parcel.cluster.cluster
     host = LastBackups(saved.state_directory, cluster, location, disk) if saved.state_directory and cluster else None
+    known = host.read()[-1:] if host is not None and record.assessment.is_stale else []
+    if any(compare(saved.fingerprint, last.fingerprint()) is Relation.BEHIND for last in known):
+        bring(
+            destination, parcel, now, retention, verify_copy=verify_copy
+        )  # its member is behind, and etcd has lost nothing
+        destination.store.put(record.file + RELEASE_SUFFIX, b"an earlier backup has all its data\n")
+        return StoredFile(None, None)
     memory, comparison, broken, failure = Memory(), NOT_COMPARED, None, None
     held: tuple[str, ...] = ()
     new = LastBackup(

@@ -18,7 +18,7 @@ from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.backups.plain.destination import Destination, Held, examine, flaw_of_bytes, uncompared_files
-from backstay.backups.plain.file_names import RELEASE_SUFFIX, parse_name, record_name
+from backstay.backups.plain.file_names import AGE, GPG, RELEASE_SUFFIX, companions_name, parse_name, record_name
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.policy.plain_retention import Decision, Retention, decide
 
@@ -71,16 +71,22 @@ def clean(
         for name in reversed(decision.remove):  # the oldest first
             destination.store.delete(name)
             removed.append(name)
-            destination.store.delete(record_name(name))
+            _delete_record(destination, name, holdings.companions)
         for name in released.difference(decision.keep):
             destination.store.delete(name + RELEASE_SUFFIX)
         for orphan in holdings.orphans:
             parsed = parse_name(orphan)
             if parsed is not None and now - parsed.saved > max(retention.keep, _LONGEST_UPLOAD):
-                destination.store.delete(orphan)
+                _delete_record(destination, parsed.backup, holdings.companions)
     except errors.BackstayError as problem:
         return Cleanup(decision, flaws, tuple(removed), problem)
     return Cleanup(decision, flaws, tuple(removed))
+
+
+def _delete_record(destination: Destination, backup: str, companions: Collection[str]) -> None:
+    for name in {companions_name(backup, AGE), companions_name(backup, GPG)}.intersection(companions):
+        destination.store.delete(name)
+    destination.store.delete(record_name(backup))
 
 
 def _keep_proofs(

@@ -12,11 +12,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.plain.file_names import HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, parse_name, record_name
+from backstay.backups.plain.file_names import COMPANIONS, HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, parse_name, record_name
 from backstay.backups.plain.metadata_file import (
     LONGEST_BYTES,
     BackupRecord,
+    CompanionsRecord,
     RecordedComparison,
+    assessment_of,
     comparison_of,
     decode_record,
     is_about,
@@ -25,8 +27,10 @@ from backstay.backups.plain.metadata_file import (
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.blobs import BlobStore
 from backstay.blobs.interface import Blob, Content, read_all
+from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
 from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.policy.plain_retention import BackupFile, Whose
+from backstay.runtime.small_files import read_small
 from backstay.snapshot import opened
 from backstay.snapshot.verify import Level, verify
 
@@ -61,6 +65,8 @@ class Holdings:
     orphans: tuple[str, ...]
     released: frozenset[str] = frozenset()
     """The names of the backups with a file `NAME.released`. Some of these backups may be gone."""
+    companions: tuple[str, ...] = ()
+    """The names of the files with companions."""
 
 
 def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
@@ -83,9 +89,13 @@ def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
     judged = []
     for backup in backups:
         file = replace(backup.file, whose=own.whose(backup.origin), is_held=backup.file.name + HOLD_SUFFIX in blobs)
+        files = backup.record.companions if backup.record is not None else None
+        if files is not None and (files.file not in blobs or blobs[files.file].size != files.size):
+            file = replace(file, assessment=file.assessment._replace(readable=Answer.UNKNOWN, complete=Answer.NO))
         judged.append(replace(backup, file=file))
     released = frozenset(name.removesuffix(RELEASE_SUFFIX) for name in blobs if name.endswith(RELEASE_SUFFIX))
-    return Holdings(tuple(judged), tuple(orphans), frozenset(filter(parse_name, released)))
+    companions = tuple(name for name in blobs if COMPANIONS in name)
+    return Holdings(tuple(judged), tuple(orphans), frozenset(filter(parse_name, released)), companions)
 
 
 def stored_backups(backups: Iterable[Held]) -> list[StoredBackup]:
@@ -131,7 +141,7 @@ def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
             BackupFile(blob.name, parsed.saved, good=False, ours=ours), None, flaw, origin=origin, recorded=recorded
         )
     return Held(
-        BackupFile(blob.name, parsed.saved, good=True, revision=record.revision),
+        BackupFile(blob.name, parsed.saved, good=True, revision=record.revision, assessment=record.assessment),
         record,
         origin=origin,
         recorded=recorded,
@@ -141,6 +151,19 @@ def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
 def origin_at(destination: Destination, backup: str) -> Origin:
     """The cluster that the record of `backup` names. Raises the errors of the store."""
     return origin_of(_fetched(destination, record_name(backup)))
+
+
+def assessment_at(destination: Destination, backup: str) -> Assessment:
+    """The assessment in the record of `backup`. Raises the errors of the store."""
+    return assessment_of(_fetched(destination, record_name(backup)))
+
+
+def assessment_beside(file: Path) -> Assessment:
+    """The assessment of a local `file`, if it is a plain backup."""
+    try:
+        return assessment_of(read_small(Path(record_name(str(file)))))
+    except OSError:
+        return NOT_ASSESSED
 
 
 def comparison_at(destination: Destination, backup: str) -> RecordedComparison:
@@ -179,6 +202,12 @@ def flaw_of_bytes(store: BlobStore, record: BackupRecord) -> str:
 
     Returns the problem, or an empty string. Raises the errors of the store, unless the backup is missing.
     """
+    if record.companions is not None and (flaw := _flaw_of_file(store, record.companions)):
+        return f"{record.companions.file}: {flaw}"
+    return _flaw_of_file(store, record)
+
+
+def _flaw_of_file(store: BlobStore, record: BackupRecord | CompanionsRecord) -> str:
     digest, size = hashlib.sha256(), 0
     try:
         for chunk in store.get(record.file):

@@ -15,6 +15,7 @@ PREFIX = "etcd-backup-"
 RECORD_SUFFIX = ".json"
 HOLD_SUFFIX = ".hold"
 RELEASE_SUFFIX = ".released"
+COMPANIONS = ".files.tar"
 COMPRESSED = ".zst"
 AGE, GPG = ".age", ".gpg"
 
@@ -76,3 +77,8 @@ def free_time(saved: datetime, taken: Collection[str]) -> datetime:
 def record_name(backup: str) -> str:
     """The name of the record beside `backup`."""
     return backup + RECORD_SUFFIX
+
+
+def companions_name(backup: str, encryption: str) -> str:
+    """The name of the file with the certificates and settings of `backup`."""
+    return f"{backup.partition('.')[0]}{COMPANIONS}{encryption}"

@@ -18,6 +18,7 @@ from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from backstay.backups.plain.origin import ANY, Origin
+from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
 from backstay.formats.comparison import Comparison, Outcome
 from backstay.snapshot.save import SaveReport, Verdict
 from backstay.snapshot.verify import Level
@@ -27,6 +28,14 @@ LONGEST_BYTES = 1 << 20
 _FORMAT = 1
 _SHA256 = re.compile("[0-9a-f]{64}")
 _ENOUGH = {str(level) for level in Level if level >= Level.AUTHENTIC}
+
+
+class CompanionsRecord(NamedTuple):
+    """The file with the certificates and settings of a backup."""
+
+    file: str
+    size: int
+    sha256: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +48,8 @@ class BackupRecord:
     sha256: str
     revision: int
     origin: Origin = ANY
+    assessment: Assessment = NOT_ASSESSED
+    companions: CompanionsRecord | None = None
 
 
 class RecordedComparison(NamedTuple):
@@ -54,7 +65,7 @@ def encode_record(
     record: BackupRecord, report: SaveReport, *, compressed: bool, encrypted_to: tuple[str, ...]
 ) -> bytes:
     """Encode the record of the backup that `report` describes."""
-    kv = report.hash_kv
+    kv, files = report.hash_kv, record.companions
     value = {
         **report.status.as_json(),
         "backstay": {
@@ -66,6 +77,8 @@ def encode_record(
             "verified": str(report.reached),
             "checks": [check.name for check in report.checks],
             "findings": [finding.code for finding in report.findings],
+            "assessment": record.assessment.as_json(),
+            "companions": None if files is None else files._asdict(),
             "compressed": compressed,
             "encrypted_to": list(encrypted_to),
             "snapshot": {
@@ -143,7 +156,20 @@ def decode_record(data: bytes) -> BackupRecord | str:
         return "its .json lacks file, size, revision or time"
     if not isinstance(sha256, str) or _SHA256.fullmatch(sha256) is None:
         return "its .json has no SHA-256"
-    return BackupRecord(file, saved, size, sha256, revision, origin_of(data))
+    companions = None
+    if isinstance(files := ours.get("companions"), Mapping):
+        companions = CompanionsRecord(
+            _text(files.get("file")), _count(files.get("size")) or 0, _text(files.get("sha256"))
+        )
+    return BackupRecord(file, saved, size, sha256, revision, origin_of(data), assessment_of(data), companions)
+
+
+def assessment_of(data: bytes) -> Assessment:
+    """The assessment in a record. Earlier releases have written none."""
+    try:
+        return Assessment(*(Answer(_decoded(data)["backstay"]["assessment"][name]) for name in Assessment._fields))
+    except (KeyError, TypeError, ValueError):
+        return NOT_ASSESSED
 
 
 def hash_when_saved(data: bytes, backup: str) -> tuple[int, int] | None:

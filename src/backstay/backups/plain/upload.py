@@ -6,20 +6,25 @@ If a place is full, old backups are removed there before a second attempt. Calle
 
 from __future__ import annotations
 
+import hashlib
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.plain.cleanup import clean
+from backstay.backups.plain.companion_archive import pack_companions
 from backstay.backups.plain.compress_encrypt import Sealing, digest_of, seal
 from backstay.backups.plain.destination import Destination, deliver
-from backstay.backups.plain.file_names import make_name
-from backstay.backups.plain.metadata_file import BackupRecord, encode_record
+from backstay.backups.plain.file_names import companions_name, make_name
+from backstay.backups.plain.metadata_file import BackupRecord, CompanionsRecord, encode_record
 from backstay.backups.plain.origin import Origin
 from backstay.blobs import file_content
 from backstay.durable import Disk
+from backstay.formats.assessment import Answer, Assessment
 from backstay.policy.plain_retention import Retention
+from backstay.repository.points.companions import CompanionSet
 from backstay.snapshot.save import SaveReport
 from backstay.telemetry import Progress
 from backstay.text.values import hex_id
@@ -36,6 +41,7 @@ class Parcel:
     record: BackupRecord
     record_bytes: bytes
     cluster: Origin
+    companions: bytes = b""
 
 
 def pack(
@@ -47,6 +53,8 @@ def pack(
     disk: Disk,
     progress: Progress,
     cluster_name: str = "",
+    assessment: Assessment | None = None,
+    companions: CompanionSet | None = None,
 ) -> Parcel:
     """Compress and encrypt the snapshot as `sealing` says. `cluster_name` is the name in `backstay.toml`. Raises as `seal` does."""
     path = saved.path
@@ -59,8 +67,16 @@ def pack(
     members = frozenset({own, *(hex_id(comparison.member_id) for comparison in saved.comparisons)})
     cluster = Origin("" if saved.cluster_id is None else hex_id(saved.cluster_id), members, cluster_name)
     record = BackupRecord(name, time, size, sha256, saved.revision, replace(cluster, members=frozenset({own})))
+    record = replace(record, assessment=assessment or Assessment(current=Answer.YES if saved.is_current else Answer.NO))
+    files = b""
+    if companions is not None and sealing.recipients is not None:
+        suffix, files = pack_companions(companions, sealing.recipients, time, scratch.parent)
+        stored = CompanionsRecord(companions_name(name, suffix), len(files), hashlib.sha256(files).hexdigest())
+        record = replace(record, companions=stored)
     labels = sealing.recipients.labels if sealing.recipients is not None else ()
-    return Parcel(path, record, encode_record(record, saved, compressed=sealing.compress, encrypted_to=labels), cluster)
+    return Parcel(
+        path, record, encode_record(record, saved, compressed=sealing.compress, encrypted_to=labels), cluster, files
+    )
 
 
 def bring(
@@ -70,10 +86,17 @@ def bring(
     record = parcel.record
     reads_back = verify_copy or destination.directory is not None or record.size <= READ_BACK_BYTES
     content = file_content(parcel.path)
-    try:
+
+    def send() -> None:
+        if record.companions is not None:
+            with suppress(errors.BlobExists):  # from the first attempt
+                destination.store.put(record.companions.file, parcel.companions)
         deliver(destination, record, content, parcel.record_bytes, reads_back=reads_back)
+
+    try:
+        send()
     except errors.StorageFull:
         # Expired backups can be removed before the new one is stored, because the newest good backup always stays.
         if not clean(destination, now, retention, parcel.cluster).removed:
             raise
-        deliver(destination, record, content, parcel.record_bytes, reads_back=reads_back)
+        send()

@@ -221,6 +221,7 @@ def point_of(
         keys=None if facts is None else facts.keys,
         parent=parents.get(manifest.lineage, ""),
         replaces_in="" if original == manifest.lineage else original,
+        assessment=manifest.assessment,
     )
 
 

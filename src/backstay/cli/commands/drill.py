@@ -10,6 +10,9 @@ from pathlib import Path
 
 import click
 
+from backstay.backups.assessment.findings import findings_of
+from backstay.backups.assessment.last_report import read_reports, warnings_about
+from backstay.backups.plain.destination import assessment_beside
 from backstay.backups.restore.drill import DrillOptions, DrillReport, drill
 from backstay.backups.restore.drill_backup import drill_point
 from backstay.backups.restore.server_check import ServerAnswer
@@ -27,10 +30,12 @@ from backstay.cli.output.tables import columns, pairs, printable
 from backstay.cli.output.times import moment
 from backstay.durable import LocalDisk, scratch_place
 from backstay.errors import KEY_UNAVAILABLE, ExitStatus, RepositoryMissing
+from backstay.errors.findings import Finding
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import choose_point
+from backstay.resolve.breaks import warn_of
 from backstay.resolve.buckets import explain_address, local_snapshot
 from backstay.resolve.etcd_program import etcd_for_drills, unused_images
 from backstay.resolve.folders import chosen_snapshot, needs_choice
@@ -120,7 +125,7 @@ def command(
     repository = find_repository(file, access)
     try:
         if repository is not None:
-            report, what = _drill_repository(
+            report, what, warnings = _drill_repository(
                 repository[0], chosen_point(repository[1], at), repository[2], call.reporting,
                 functools.partial(
                     drill_point, program=program, scratch=scratch or scratch_place(), user=name,
@@ -140,7 +145,7 @@ def command(
                     path, program, scratch, skip_hash_check, name, password, unpacking, members, access.state_directory
                 )
                 report = drill(options, disk=LocalDisk(), clock=call.clock, progress=progress)
-            what = report.source
+            what, warnings = report.source, findings_of(assessment_beside(Path(file)), report.source)
     except RepositoryMissing as problem:
         explain_address(problem, file, access)
         raise
@@ -149,15 +154,16 @@ def command(
     if program is None:
         report = replace(report, notes=(*report.notes, *unused_images(access.environment)))
     call.show(report, lambda: as_text(report, what, in_full=call.reporting.verbose))
+    warn_of(warnings, call.reporting)
     if report.passed is False:
         return ExitStatus.VERIFICATION_FAILED
-    return ExitStatus.OK if report.level == DRILLED else ExitStatus.WARNINGS
+    return ExitStatus.OK if report.level == DRILLED and not warnings else ExitStatus.WARNINGS
 
 
 def _drill_repository(
     location: str, point: str, access: Access, reporting: Reporting, run: Drill, progress: Progress
-) -> tuple[DrillReport, str]:
-    """Verify a backup up to the level `rebuilt`, drill it, and store the signed result. Returns also the backup in words.
+) -> tuple[DrillReport, str, tuple[Finding, ...]]:
+    """Verify a backup, drill it, and store the signed result. Returns also the backup in words, and its assessment.
 
     If the verification fails, the report says so, and there is no drill. Raises `KEY_UNAVAILABLE` if no identity opens the backup:
     such a backup may be valid, so it gets no report.
@@ -191,7 +197,9 @@ def _drill_repository(
         seconds = round(clock.monotonic() - begun, 3)
         report = DrillReport(f"{location}@{chosen.id}", began, False, "listed", 0, 0, {}, "", (), seconds, failed, ())
     note = f"the result is not stored in the repository: {unstored}" if unstored else _STORED
-    return replace(report, notes=(*report.notes, note)), f"the backup of {moment(chosen.time)}"
+    details = read_reports(access.state_directory, chosen.cluster).get(chosen.id)
+    warnings = warnings_about(chosen.cluster, chosen.assessment, details)
+    return replace(report, notes=(*report.notes, note)), f"the backup of {moment(chosen.time)}", warnings
 
 
 def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:

@@ -7,6 +7,8 @@ from datetime import timedelta
 import click
 
 from backstay import errors
+from backstay.backups.assessment.findings import describe
+from backstay.backups.assessment.last_report import read_reports, warnings_about
 from backstay.backups.companions.recovery_kit import PROVEN_WITHIN, Kit, encryption_providers, judge, slots_of_epoch
 from backstay.cli.commands.recipient import proven_plain
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
@@ -15,7 +17,9 @@ from backstay.cli.output.findings import exit_status, findings_plain, findings_t
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.config.objectives import Promise, promise_of
+from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
+from backstay.formats.assessment import Answer
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 from backstay.repository.points.companions import companions_of
@@ -64,9 +68,11 @@ def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) 
             None if reader is None else encryption_providers(reader, progress),
             None if promise is None else promise.missing,
         )
-    findings = judge(kit, now=call.now(), within=timedelta(days=proven_within))
+    details = read_reports(call.access.state_directory, point.cluster).get(point.id)
+    findings = warnings_about(point.cluster, point.assessment, details)
+    findings += judge(kit, now=call.now(), within=timedelta(days=proven_within))
     call.show(_as_data(kit, promise, findings), lambda: _as_text(kit, promise, findings))
-    return exit_status(findings)
+    return ExitStatus.VERIFICATION_FAILED if point.assessment.readable is Answer.NO else exit_status(findings)
 
 
 def _promise(access: Access, cluster: str) -> Promise | None:
@@ -85,6 +91,7 @@ def _as_data(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
         "cluster": kit.point.cluster,
         "point": kit.point.id,
         "time": time_plain(kit.point.time),
+        "assessment": {**kit.point.assessment.as_json()},
         "recipients": [
             {
                 "label": recipient.label,
@@ -114,6 +121,7 @@ def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
             "Other files",
             ", ".join(sorted(kit.kinds)) or ("none" if kit.facts is not None else "unknown without an identity"),
         ),
+        ("Checked", describe(kit.point.assessment)),
         ("Values", _values(kit)),
         ("etcd", kit.release or "unknown release"),
     ]

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import click
 
 from backstay import errors
+from backstay.backups.companions.recovery_kit import second_key_findings
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
@@ -17,6 +19,8 @@ from backstay.crypto.signatures import SigningKey
 from backstay.errors import ExitStatus
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.recipient_proofs import EpochProof, KeyProof, RecipientProof, prove, put_proof
+from backstay.repository.points.companions import companions_of
+from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.resolve.repositories import Access, asked_identities, read_root_key, state_of
@@ -53,6 +57,10 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
         foreign = _foreign_files(opened, call.access)
         for name in foreign:
             call.reporting.warn(f"{name} opens no backup: it has no key of a recipient of this repository")
+        for newest in {point.cluster: point for point in catalogue.points}.values():
+            with suppress(errors.BackstayError):  # the table shows a key that does not open it
+                for finding in second_key_findings(newest.cluster, companions_of(PointReader(opened, newest))):
+                    call.reporting.note(finding.sentence, code=finding.code)
         proof = KeyProof(
             call.now(), tuple(_summary(trusted_recipient, epochs) for trusted_recipient, epochs in tried if epochs)
         )

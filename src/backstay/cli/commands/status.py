@@ -139,6 +139,7 @@ def _copy_plain(copy: CopyStatus) -> dict[str, Plain]:
         "site": copy.place.site,
         "system": copy.place.system,
         "object_store": copy.place.object_store,
+        "assessment": None if state is None else {**state.assessment.as_json()},
         "problem": None if copy.failure is None else {"code": copy.failure.kind.code, "what": str(copy.failure)},
         "runs": [
             {

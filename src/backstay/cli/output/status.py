@@ -115,6 +115,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     yield "Cluster", cluster.label
     if cluster.retired is None:
         yield "At risk", _at_risk(cluster)
+    if cluster.assessed:
+        yield "Last backup", cluster.assessed
     yield "Last drill", _last_drill(cluster)
     if cluster.archived is not None:
         yield "Archive", f"every change up to {moment(cluster.archived, seconds=True)}"

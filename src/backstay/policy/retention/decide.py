@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from backstay.policy.retention.last_readable import last_readable
 from backstay.policy.retention.points import Point, corrected_times, families, grouped
 from backstay.policy.retention.policy import Count, Policy
 
@@ -25,11 +26,13 @@ VERIFIED = "the newest with the best verification"
 OLDEST = "the oldest, until backups cover the whole time of the policy"
 NOT_COPIED = "no other repository has it"
 UNCOMPARED = "no later backup was compared with it"
+READABLE = "later backups cannot decrypt their values"
 LATER = "deleted later: at most a fifth of all backups at once"
 
 _PROTECTIONS = {
     HELD: "held",
     UNCOMPARED: "not compared",
+    READABLE: "last readable",
     PINNED: "in use",
     FUTURE: "future date",
     NOT_COPIED: "only copy",
@@ -123,13 +126,14 @@ def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | 
         if times[backup.id] > now:
             reasons[backup.id].append(FUTURE)
     for past in grouped((point for point in ordered if times[point.id] <= now), lambda point: point.cluster).values():
-        originals = [point for point in past if not point.replaces_in]
+        for name in last_readable({point.id: point.assessment for point in past}):
+            reasons[name].append(READABLE)
+        originals = [point for point in past if point.may_displace]
         if originals:
             _decide_cluster(originals, times, policy, reasons)
         if len(originals) < len(past):
-            # Any writer can claim to replace a backup, so a replacement pushes no other point out.
             together: dict[str, list[str]] = {
-                point.id: [] if not point.replaces_in else reasons[point.id] for point in past
+                point.id: [] if point.may_displace else reasons[point.id] for point in past
             }
             _decide_cluster(past, times, policy, together)
     for name in kept.uncompared:

@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from backstay.formats.assessment import NOT_ASSESSED, Assessment
+
 STORAGE_TOLERANCE = timedelta(minutes=5)
 
 
@@ -32,6 +34,12 @@ class Point:
     keys: int | None = None
     parent: str = ""
     replaces_in: str = ""
+    assessment: Assessment = NOT_ASSESSED
+
+    @property
+    def may_displace(self) -> bool:
+        """Whether it may push other points out. Any writer can claim to replace a backup, and a stale one may have older data."""
+        return not (self.replaces_in or self.assessment.is_stale)
 
     @property
     def history(self) -> str:

@@ -27,6 +27,7 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.lineage.catalogue import DAMAGE, facts_of, read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.lineage.stale_backups import hidden_by_stale
 from backstay.repository.points.companions import CompanionFile, companions_of, contents_of
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
@@ -77,6 +78,7 @@ class Backups:
             for point in points_before_gaps(self.repository, catalogue, cluster, self.remembered)
         }
         known = held | uncompared | ({backup.id for backup in self.remembered} - released)
+        known |= hidden_by_stale(self.points) - released
         of_spares = self._of_spares()
         histories = sorted(self._histories(), key=lambda history: history[-1].lineage not in of_spares)
         for number, history in enumerate(reversed(histories)):

@@ -26,6 +26,7 @@ from backstay.formats.comparison import Outcome
 from backstay.repository.archive.reader import ArchiveReader
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.lineage.stale_backups import without_outdated
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import has_store_keys
@@ -228,7 +229,7 @@ class Timeline:
 
     def newest(self) -> Newest:
         """The newest state: the last backup, or the last archived revision that continues it. Raises `KEY_UNAVAILABLE`."""
-        last = self.points[-1]
+        last = without_outdated(self.repository, self.points)[-1]
         own = self.after(last)
         best = _end_of(own[-1]) if own else State(last)
         others = [window for point in self._beside_last() for window in self.after(point) if window.next is None]

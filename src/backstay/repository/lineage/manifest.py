@@ -29,6 +29,7 @@ from backstay.crypto.object_encryption import (
     decode_trailer,
 )
 from backstay.crypto.signatures import SigningKey, parse_object, read_document, sign_document
+from backstay.formats.assessment import Assessment, decode_assessment
 from backstay.formats.comparison import Comparison, Outcome, decode_comparison
 from backstay.repository import object_names
 from backstay.repository.compression import pack, unpack
@@ -160,6 +161,11 @@ class Manifest:
     def comparison(self) -> Comparison | None:
         """What the writer has found when it compared this backup with its last one. None for backups of earlier releases."""
         return decode_comparison(self.sealed[_SALT])
+
+    @property
+    def assessment(self) -> Assessment:
+        """Whether the writer has found this backup current, readable and complete."""
+        return decode_assessment(self.sealed[_SALT])
 
     @property
     def original(self) -> tuple[str, int]:

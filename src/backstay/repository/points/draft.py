@@ -9,6 +9,7 @@ from pathlib import Path
 
 from backstay.crypto.object_encryption import EpochKey
 from backstay.crypto.signatures import SigningKey
+from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.formats.comparison import Comparison
 from backstay.repository.archive.history import Archived
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, Parent, PointFacts
@@ -44,6 +45,7 @@ class BackupDraft:
     """Why the source does not continue the last point, if the caller knows this. Then the new point begins a new lineage."""
     next_lineage: str = ""
     """The lineage of a point that `differs`. Other hosts may have begun it already. If empty, it is a new one."""
+    assessment: Assessment = NOT_ASSESSED
     comparison: Comparison | None = None
     """What the caller has found. Without one, a point counts as compared if the writer remembers the point before it."""
     archived: Callable[[WriterMemory, int], Archived | None] = _no_archive

@@ -1,6 +1,6 @@
 """Finds the point, and the revision of its history, that the value of `--at` refers to.
 
-    latest                    the newest point; `latest~1` is the point before it
+    latest                    the point with the newest data; `latest~1` is the point before it
     before-upgrade            a tag; the newest point that has it
     5d1c9f3a77e2b014-12       an id, or a shorter form that fits one point: 5d1c9f3a-12
     5d1c9f3a77e2b014          the newest point of this lineage
@@ -36,6 +36,7 @@ from backstay.repository.archive.timeline import Newest, State, Timeline, time_o
 from backstay.repository.lineage.catalogue import readable_facts
 from backstay.repository.lineage.locked_backups import key_needed, of_other_history
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.lineage.stale_backups import without_outdated
 from backstay.repository.notes.tags import is_tag, read_tags
 from backstay.repository.points.before_delete import before_delete
 from backstay.repository.repository import Repository
@@ -84,20 +85,24 @@ def choose(
     if found := _REVISION_OF.fullmatch(wanted):
         return _at_revision(repository, _with_id(points, found[1]), int(found[2]), timeline)
     if wanted.lower() == LATEST:
-        return State(_of_one_cluster(points)[-1])
+        return State(_by_age(repository, points)[-1])
     if found := _EARLIER.fullmatch(wanted):
-        return _earlier(_of_one_cluster(points), int(found[1]))
+        return _earlier(_by_age(repository, points), int(found[1]))
     if found := _BEFORE_DELETE.fullmatch(wanted):
         return before_delete(Timeline(repository, _of_one_cluster(points)), found[1], only_backups=not within_history)
     if _REVISION.fullmatch(wanted):
         if any(point.lineage == wanted for point in points):  # an id may happen to have no letter
             return State(_one_with_id(points, wanted))
         if (day := _day(wanted)) and _is_above_all(repository, points, int(wanted)):
-            return _at_time(_of_one_cluster(points), wanted, day, timeline, now)
+            return _at_time(_by_age(repository, points), wanted, day, timeline, now)
         return _at_revision(repository, _of_one_cluster(points), int(wanted), timeline)
     if span := _span(wanted):
-        return _at_time(_of_one_cluster(points), wanted, span, timeline, now)
+        return _at_time(_by_age(repository, points), wanted, span, timeline, now)
     return _named(repository, points, wanted, timeline, now)
+
+
+def _by_age(repository: Repository, points: Sequence[Manifest]) -> Sequence[Manifest]:
+    return without_outdated(repository, _of_one_cluster(points))
 
 
 def choose_newest(repository: Repository, points: Sequence[Manifest]) -> Newest:
@@ -129,7 +134,7 @@ def _named(
     if span is not None:
         meant = f"{span.begin:%Y-%m-%d}" if span.length >= timedelta(days=1) else f"{span.begin:%Y-%m-%d %H:%M} UTC"
         named = f"{wanted} ({meant})" if span.length else meant
-        return _at_time(_of_one_cluster(points), named, span, timeline, now)
+        return _at_time(_by_age(repository, points), named, span, timeline, now)
     if similar := difflib.get_close_matches(wanted.lower(), _WORDS, n=1, cutoff=0.8):
         raise errors.USAGE.error(
             f"no {'' if locked is None else 'readable '}backup has the name `{wanted}`",

@@ -12,6 +12,7 @@ from dataclasses import replace
 from backstay import errors
 from backstay.crypto.object_encryption import SALT_SIZE
 from backstay.errors.suggest import advice
+from backstay.formats.assessment import encode_assessment
 from backstay.formats.comparison import NOT_COMPARED, encode_comparison
 from backstay.repository.lineage.catalogue import head_number
 from backstay.repository.lineage.commit import OvertakenError, commit, read_following, require_runs
@@ -207,7 +208,7 @@ def _commit(
         draft.confirm()
 
     draft.confirm()
-    salt = writer.entropy(SALT_SIZE)
+    salt = encode_assessment(draft.assessment, writer.entropy(SALT_SIZE))
     if draft.comparison is not None:
         salt = encode_comparison(draft.comparison, salt)
     return commit(

@@ -17,6 +17,8 @@ JOINED, ROLLED_BACK = "joined", "rolled-back"
 """The results of a recovery that has added a member to a running cluster, and of one that was undone."""
 WRITTEN_OFF = "written-off"
 """The result of the deletion of a backup that was damaged beyond repair."""
+STALE = "snapshot-stale"
+"""The result of a backup that exists, but counts for no RPO."""
 RETIRED = "retired"
 """The result of the verdict with which the promise to a cluster ends. For a renamed cluster, `subject` is its new name."""
 _KEYS = re.compile(r"([0-9]{1,18}) keys")

@@ -10,7 +10,7 @@ from backstay import errors
 from backstay.crypto.signatures import SigningKey
 from backstay.repository.lineage.catalogue import read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
-from backstay.repository.record.entries import OK, Entry, Kind
+from backstay.repository.record.entries import OK, STALE, Entry, Kind
 from backstay.repository.record.segments import append, delete_covered
 from backstay.repository.repository import Repository
 from backstay.runtime.workers import outcome
@@ -40,6 +40,7 @@ def record_backup(
     entry = Entry(
         kind=Kind.BACKUP,
         time=backup.time,
+        result=STALE if backup.assessment.is_stale else OK,
         subject=backup.id,
         milliseconds=round(seconds * 1000),
         previous=previous if isinstance(previous, datetime) else None,
@@ -80,6 +81,6 @@ def _attempt(work: Callable[[], None]) -> bool:
 def _time_of_previous(repository: Repository, backup: Manifest) -> datetime | None:
     for sequence in range(backup.sequence - 1, 0, -1)[:_MOST_COMMITS]:
         manifest = read_manifest(repository, backup.lineage, sequence, None)
-        if manifest.kind == BACKUP:
+        if manifest.kind == BACKUP and not manifest.assessment.is_stale:
             return manifest.time
     return None

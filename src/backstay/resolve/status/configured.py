@@ -17,19 +17,21 @@ from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
+from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import plans_of
 from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
 from backstay.backups.agent.troubles import host_problems
 from backstay.backups.archive.status_files import present_problems
-from backstay.backups.companions.collect import COMPANION_LEFT_OUT
-from backstay.backups.companions.gaps import gaps
+from backstay.backups.assessment.checks import changed_keys, lacking_files
+from backstay.backups.assessment.findings import KEYS_CHANGED
+from backstay.backups.assessment.last_report import read_reports
+from backstay.backups.companions.paths import ENCRYPTION
 from backstay.config.model import Cluster
 from backstay.config.objectives import Copy, promise_of
 from backstay.config.parser import load
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
 from backstay.errors.known_values import current_shell, typed_in, with_known_values
-from backstay.resolve.clusters import host_root
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
@@ -117,7 +119,8 @@ def cluster_status(
     is_running = not is_own_run and journal.is_running
     host = HostState(
         problems=problems_of_host(cluster, wiring.access.state_directory, memory, is_running=is_running),
-        lacking=tuple(_lacking(cluster, memory, host_root(wiring.access.environment))),
+        lacking=tuple(_lacking(copies)),
+        reports=read_reports(wiring.access.state_directory, cluster.name),
         is_running=is_running,
     )
     return replace(judge(cluster.name, promise, statuses, now, next_start, host), config=wiring.config)
@@ -128,19 +131,12 @@ def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_run
     return host_problems(state, cluster.name, cluster.plain_copies, memory.source_problem, is_running=is_running)
 
 
-def _lacking(cluster: Cluster, memory: RunMemory, root: Path) -> list[Finding]:
-    """The companions that the next backup would lack, and those that the last one lacks: a pod sees fewer files than its host."""
-    found = gaps(root, cluster.endpoints, cluster.cacert, cluster.companions)
-    known = {finding.subject for finding in found}
-    last = dict.fromkeys(left for entry in cluster.repositories for left in memory.of(entry.name).left_out)
-    return [
-        *found,
-        *(
-            COMPANION_LEFT_OUT.at(subject, f"in the last backup: {why}")
-            for subject, why in last
-            if subject not in known
-        ),
-    ]
+def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
+    """The companions that the next backup would lack, and the keys that the archive lacks."""
+    archived = (copy.settings for copy in copies if isinstance(copy, RepositoryCopy) and copy.settings.has_archive)
+    changed = {path for settings in archived for path in changed_keys(settings, (ENCRYPTION,))}
+    evidence = "it has changed, and no backup has it yet"
+    return [*lacking_files(copies[0].settings), *(KEYS_CHANGED.at(path, evidence) for path in sorted(changed))]
 
 
 def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:

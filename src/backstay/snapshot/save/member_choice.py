@@ -7,11 +7,10 @@ The command line and jobs use this module. It changes nothing in the cluster, an
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
-from backstay import errors
 from backstay.errors import BackstayError
 from backstay.etcd import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
@@ -59,40 +58,62 @@ class _Clients:
 
 
 @contextmanager
-def running_source(options: ConnectionOptions, *, clock: Clock, with_others: bool = True) -> Iterator[ChosenMember]:
+def running_source(
+    options: ConnectionOptions, *, clock: Clock, with_others: bool = True, is_named: bool = True
+) -> Iterator[ChosenMember]:
     """Choose a member among the endpoints of `options`. The snapshot can then be compared with all other members.
 
+    If none of them has a quorum, the other members are tried, unless the endpoint `is_named`: then the user wants this copy.
     Raises `NO_HEALTHY_ENDPOINT`, or the error of the only endpoint.
     """
     with contextlib.closing(_Clients(options, clock)) as clients:
         healths = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(options.endpoints)])
         choice = choose_snapshot_member(healths)
-        status = choice.health.status
-        if status is None:
-            raise choice.health.problem or errors.NO_HEALTHY_ENDPOINT.error(
-                f"the etcd at {choice.endpoint} did not return its status",
-                next_step="try again; if the error remains, specify another member with --endpoints",
-            )
-        client = clients.of(choice.endpoint)
-        others: tuple[HashSource, ...] = ()
-        unknown: BackstayError | None = None
-        if with_others:
-            others, unknown = _others(client, healths, status.header.member_id, clients)
-        own = clients.hashes(choice.endpoint, status.header.member_id)
-        cluster_id, revision = status.header.cluster_id, status.header.revision
-        source = SnapshotSource(client.maintenance.snapshot, own, status.version, others, cluster_id, revision)
-        yield ChosenMember(source, choice.endpoint, choice.why, status, healths, unknown)
+        voters, unknown = _voters(clients.of(choice.endpoint), healths)
+        if choice.health.read_revision is None:
+            # Ask again: an election may be over, and a balancer may lead to another member.
+            asked = [choice.endpoint, *(voters.values() if with_others and not is_named else ())]
+            answers = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(asked)])
+            if serving := [health for health in answers if _serves_same_cluster(health, _status(choice.health))]:
+                choice = choose_snapshot_member(serving)
+        status, read = _status(choice.health), choice.health.read_revision
+        own = status.header.member_id
+        others = [clients.hashes(endpoint, member_id) for member_id, endpoint in voters.items() if member_id != own]
+        compared = (replace(other, ask=answers_only_of(other.member_id, other.ask)) for other in others)
+        source = SnapshotSource(
+            stream=clients.of(choice.endpoint).maintenance.snapshot,
+            hashes=clients.hashes(choice.endpoint, own),
+            etcd_version=status.version,
+            others=tuple(compared) if with_others else (),
+            cluster_id=status.header.cluster_id,
+            revision=read or status.header.revision,
+            has_quorum=read is not None,
+            is_alone=not others and unknown is None,
+        )
+        yield ChosenMember(source, choice.endpoint, choice.why, status, healths, unknown if with_others else None)
 
 
-def _others(
-    client: Client, healths: Sequence[EndpointHealth], own: MemberId, clients: _Clients
-) -> tuple[tuple[HashSource, ...], BackstayError | None]:
-    """The other voting members that have an address, and the error if the list of members could not be read.
+def _status(health: EndpointHealth) -> MemberStatus:
+    assert health.status is not None, "only a member that has answered is chosen"
+    return health.status
+
+
+def _serves_same_cluster(health: EndpointHealth, known: MemberStatus) -> bool:
+    """An address may have gone to another etcd. An emptied one even has the same ids, but a lower revision."""
+    if health.status is None or health.read_revision is None or health.is_corrupt:
+        return False
+    return health.status.header.cluster_id == known.header.cluster_id and health.read_revision >= known.header.revision
+
+
+def _voters(
+    client: Client, healths: Sequence[EndpointHealth]
+) -> tuple[Mapping[MemberId, Endpoint], BackstayError | None]:
+    """The voting members that have an address, and the error if the list of members could not be read.
 
     Each member is asked at the endpoint that the user specified, or else at the first client URL that the member publishes.
     """
     statuses = {health.endpoint: health.status for health in healths if health.status is not None}
-    passed_over = {own} | {status.header.member_id for status in statuses.values() if status.is_learner}
+    passed_over = {status.header.member_id for status in statuses.values() if status.is_learner}
     endpoints: dict[MemberId, Endpoint] = {}
     for endpoint, status in statuses.items():
         if status.header.member_id not in passed_over:
@@ -101,9 +122,8 @@ def _others(
     try:
         # A serializable read, because a cluster without a quorum needs its snapshot most.
         for member in client.cluster.members(linearizable=False).members:
-            if member.member_id not in passed_over and not member.is_learner and member.client_urls:
+            if member.member_id not in (*passed_over, *endpoints) and not member.is_learner and member.client_urls:
                 endpoints.setdefault(member.member_id, Endpoint.parse(member.client_urls[0]))
     except BackstayError as problem:
         unknown = problem
-    asked = (clients.hashes(endpoint, member_id) for member_id, endpoint in endpoints.items())
-    return tuple(replace(source, ask=answers_only_of(source.member_id, source.ask)) for source in asked), unknown
+    return endpoints, unknown

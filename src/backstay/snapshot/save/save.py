@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import field
 from functools import partial
 from pathlib import Path
@@ -23,10 +23,12 @@ from backstay.errors.suggest import advice
 from backstay.formats.hashkv import HashKV
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.opened import open_file
 from backstay.snapshot.save.hash_check import Comparison, HashSource
 from backstay.snapshot.save.stream import Received, receive
 from backstay.snapshot.save.target import check_target, refuse_newer
 from backstay.snapshot.save.verify import SaveProof, prove
+from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.snapshot.status import Status, status_of
 from backstay.snapshot.verify import Check, Level
 from backstay.telemetry import Progress, SilentProgress
@@ -38,6 +40,8 @@ if TYPE_CHECKING:
 
 MODE = 0o600
 """Only the owner may read a snapshot, because it contains every Secret of the cluster."""
+_PAUSES = (0.5, 2.0, 4.0)
+"""The seconds before each new attempt, if a follower has sent a snapshot that lags."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +54,11 @@ class SnapshotSource:
     others: tuple[HashSource, ...] = ()
     cluster_id: ClusterId | None = None
     revision: int = 0
-    """The revision that the member had before its stream began; 0 if it is unknown."""
+    """The revision that etcd had before the stream began; 0 if it is unknown."""
+    has_quorum: bool = True
+    """Whether `revision` is that of a linearizable read."""
+    is_alone: bool = True
+    """Whether the cluster has no other member. Otherwise a proxy or a balancer may pass each call to another one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +92,11 @@ class SaveReport:
     """The same as `Inspection.classification`. Only backups to a repository use it."""
     cluster_id: ClusterId | None = None
     """None if the source did not return a cluster id."""
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the snapshot has every write that the cluster had acknowledged when it began."""
+        return all(finding.code != SNAPSHOT_STALE.code for finding in self.findings)
 
 
 def save(
@@ -169,6 +182,12 @@ def _fetch(
             # Data is flushed to disk while the stream arrives and while the file is proven.
             flushing = stack.enter_context(Flushing(file)) if is_kept else None
             received = _receive(file, source, progress, fits, flushing)
+            for pause in _PAUSES:
+                if not _lags(file.path, source):
+                    break
+                clock.sleep(pause)
+                file.truncate()
+                received = _receive(file, source, progress, fits, flushing)
             if flushing is not None:
                 flushing.flush()
             if beside is not None:
@@ -189,9 +208,26 @@ def _fetch(
     return received, proof
 
 
+def _lags(path: Path, source: SnapshotSource) -> bool:
+    if source.has_quorum and not source.is_alone:
+        with suppress(errors.BackstayError), open_file(path) as store:  # the proof describes damage
+            return store.revision < source.revision
+    return False
+
+
+def _staleness(source: SnapshotSource, revision: Revision) -> Iterator[Finding]:
+    if not source.has_quorum:
+        yield SNAPSHOT_STALE.at(
+            source.hashes.endpoint, "its member has no quorum, so the snapshot may lack the newest writes"
+        )
+    elif revision < source.revision:
+        evidence = f"the snapshot lacks the newest writes: it has revision {revision}, and etcd had {source.revision}"
+        yield SNAPSHOT_STALE.at(source.hashes.endpoint, evidence)
+
+
 def _refuse_outdated(source: SnapshotSource, revision: Revision) -> None:
     """Older releases send whichever file has the path of their database. An old copy has the right hash for its own revision."""
-    if revision < source.revision:
+    if source.is_alone and revision < source.revision:
         raise errors.SNAPSHOT_INVALID.error(
             "etcd has sent a snapshot that lacks its newest writes",
             where=source.hashes.endpoint,
@@ -234,7 +270,7 @@ def _report(path: Path, source: SnapshotSource, received: Received, proof: SaveP
         reached=proof.reached,
         checks=proof.checks,
         comparisons=proof.comparisons,
-        findings=proof.findings,
+        findings=(*_staleness(source, inspection.current_revision), *proof.findings),
         status=status_of(inspection),
         classification=inspection.classification,
         cluster_id=source.cluster_id,

@@ -14,6 +14,7 @@ import click
 from backstay import errors
 from backstay.backups.agent.alert_receivers import read_receiver
 from backstay.backups.companions.gaps import gaps, layout_for
+from backstay.backups.companions.paths import KUBELET_INSTANCE
 from backstay.backups.create.init import new_recipient
 from backstay.blobs.location import parse_location
 from backstay.cli.commands.init import labelled_recipients, recipient_option, single_writer_option
@@ -342,7 +343,8 @@ def _with_companions(settings: ClusterSettings, root: Path) -> tuple[ClusterSett
     layout = layout_for(root, settings.endpoints, cacert)
     if layout is None:
         return settings, ()
-    return replace(settings, companions=(layout,)), gaps(root, settings.endpoints, cacert, (layout,))
+    companions = (layout, KUBELET_INSTANCE) if os.path.isfile(f"{root}{KUBELET_INSTANCE}") else (layout,)
+    return replace(settings, companions=companions), gaps(root, settings.endpoints, cacert, companions)
 
 
 def _absolute(path: str) -> str:

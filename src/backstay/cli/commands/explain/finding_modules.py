@@ -43,6 +43,8 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.backups.agent.destination",
     "backstay.backups.agent.plain_destination",
     "backstay.backups.agent.status",
+    "backstay.backups.assessment.findings",
+    "backstay.snapshot.stale_snapshot",
     "backstay.backups.retention.object_lock",
     "backstay.history.findings",
     "backstay.backups.retention.sweep",

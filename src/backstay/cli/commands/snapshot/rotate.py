@@ -37,6 +37,7 @@ from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.recovery.configured_backups import configured_key_loss
 from backstay.resolve.repositories import Access, opened_store
 from backstay.snapshot.save.member_choice import running_source
+from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.text.values import size_text
 
 _FOREVER = timedelta(days=366_000)
@@ -148,7 +149,7 @@ def command(
             max_key_loss=limit or configured_key_loss(reached.options.endpoints, environment),
         )
         parent = local[0] if local else scratch_place(environment)
-        with running_source(reached.options, clock=clock, with_others=True) as chosen:
+        with running_source(reached.options, clock=clock, is_named=connection.names_etcd) as chosen:
             call.reporting.note(chosen.why, endpoint=str(chosen.endpoint))
             with call.progress() as progress:
                 rotation = rotate(
@@ -165,8 +166,9 @@ def command(
             f"the new backup is complete, but old backups could not be deleted: {problem}", code=problem.kind.code
         )
     breaks = [finding for arrival in rotation.arrivals for finding in arrival.breaks]
-    warn_of(breaks, call.reporting)
-    return ExitStatus.WARNINGS if failed or breaks else ExitStatus.OK
+    stale = [finding for finding in rotation.saved.findings if finding.code == SNAPSHOT_STALE.code]
+    warn_of([*stale, *breaks], call.reporting)
+    return ExitStatus.WARNINGS if failed or stale or breaks else ExitStatus.OK
 
 
 def _share(text: str) -> float:

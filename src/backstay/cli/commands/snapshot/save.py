@@ -32,6 +32,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.result import show, show_text
 from backstay.cli.output.tables import pairs
 from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
@@ -100,13 +101,13 @@ def command(
     connection: ConnectionSettings,
     output: EtcdFormat,
     reporting: Reporting,
-) -> None:
+) -> int:
     """Save a snapshot of a running etcd as FILE, or in DIR/ as etcd-backup-YYYYmmdd-HHMMSS.db (local time).
 
     With several endpoints, the command prefers a healthy follower. It verifies the SHA-256, the pages and the
     revisions of the snapshot, and compares the hash of its keys (HashKV) with that of the members. If a check fails, no file
     remains. An existing file is replaced only with --replace, after the new one is verified. Without --endpoints, the etcd of
-    this host is found automatically.
+    this host is found automatically. If the snapshot may lack the newest writes, it is kept, and the exit status is 3.
 
     For an encrypted backup, use `backstay backup`; to schedule such backups, use `backstay config init`.
     """
@@ -115,14 +116,16 @@ def command(
     check_target(path, 0, replaces=replaces)
     if source is not None:
         _save_stored(source, path, unpacking, skip_hash_check, replaces, dry_run, output, reporting)
-        return
+        return ExitStatus.OK
     reached = reach(ask_password(connection), root=host_root(invocation.current().environment))
     reached.report(reporting)
     options = reached.options
     if stream_timeout is not None:
         options = replace(options, idle_timeout_seconds=duration_seconds(stream_timeout))
     keep_small_blocks()
-    with running_source(options, clock=clock, with_others=not skip_other_members) as chosen:
+    with running_source(
+        options, clock=clock, with_others=not skip_other_members, is_named=connection.names_etcd
+    ) as chosen:
         tell_detail(chosen.why)
         if chosen.members_unknown is not None:
             reporting.warn(
@@ -132,7 +135,7 @@ def command(
         if dry_run:
             plan = _plan(target, chosen)
             show(plan, _FORMATS.get(output, Format.TABLE), lambda: _plan_text(plan))
-            return
+            return ExitStatus.OK
         progress = reporting.watch()
         try:
             report = save(path, chosen.source, clock=clock, progress=progress, replaces=replaces)
@@ -143,6 +146,7 @@ def command(
         show(as_data(report), _FORMATS[output], str)
     else:
         show_text(lambda: as_text(report, reporting))
+    return ExitStatus.OK if report.is_current else ExitStatus.WARNINGS
 
 
 def _save_stored(
@@ -226,7 +230,7 @@ def as_text(report: SaveReport, reporting: Reporting) -> str:
     lines = [f"Snapshot saved at {report.path}"]
     if report.storage_version:
         lines.append(f"Server version {report.storage_version}")
-    if reporting.quiet:
+    if reporting.quiet and report.is_current:
         return "\n".join(lines)
     text = "\n".join([*lines, pairs(_details(report)) if reporting.verbose else paragraph(_summary(report))])
     notes = findings_table(finding for finding in report.findings if finding.severity is not Severity.NOTE)

@@ -1,0 +1,194 @@
+"""Each backup is judged readable and complete, and every command shows that, for a repository and for plain files."""
+
+import io
+import json
+import os
+import re
+import tarfile
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from backstay.crypto.key_slots import read_identities
+from backstay.runtime.clock import SystemClock
+from tests.support.backups.assessed_host import FLAG, KEYS, AssessedHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes.encrypted_values import configuration, secrets
+from tests.support.samples.released_program import RELEASES, ReleasedProgram
+from tests.support.services.alert_servers import web_hook
+
+RIGHT, OVERWRITTEN = "aescbc:one:a", "aescbc:one:b"
+
+
+def write_flags(host: AssessedHost, *flags: str) -> None:
+    host.plane.write_manifest("kube-apiserver", [*host.plane.commands()["kube-apiserver"], *flags])
+
+
+def write_keys(host: AssessedHost, *keys: str) -> None:
+    host.plane.path(KEYS).write_text(configuration(*keys, "identity"))
+
+
+def write_file(host: AssessedHost, path: str) -> None:
+    host.plane.path(path).parent.mkdir(parents=True, exist_ok=True)
+    host.plane.path(path).write_text(path)
+
+
+def stored_paths(host: AssessedHost) -> set[str]:
+    (identity,) = read_identities(host.key.read_text(), "key")
+    content = identity.decrypt(max(host.files.glob("*.files.tar.age")).read_bytes())
+    with tarfile.open(fileobj=io.BytesIO(content)) as archive:
+        return {f"/{name}" for name in archive.getnames()}
+
+
+@pytest.fixture
+def host(tmp_path: Path, newest_peer: Peer, capsys: pytest.CaptureFixture[str]) -> Iterator[AssessedHost]:
+    host = AssessedHost(ControlPlane(tmp_path / "root", newest_peer), tmp_path / "home", capsys)
+    write_keys(host, RIGHT)
+    write_flags(host, FLAG)
+    with host.plane as plane:
+        plane.wait_ready()
+        with plane.client() as client:
+            for key, value in secrets(RIGHT):
+                client.kv.put(key, value)
+        host.set_up()
+        yield host
+
+
+def test_an_overwritten_key_shows_everywhere_until_it_is_back(host: AssessedHost, tmp_path: Path) -> None:
+    alerts, metrics = [], tmp_path / "backstay.prom"
+    with web_hook(alerts) as hook:
+        host.environment["BACKSTAY_ALERT"] = hook
+        assert host.run("run", "--once") == 0, host.out
+        assert host.run("status") == 0, host.out
+        assert "its 3 Secrets decrypt" in host.out
+
+        write_keys(host, OVERWRITTEN)
+        assert host.run("run", "--once", "--metrics-file", metrics) == 3, "the changed key makes a backup due"
+        assert host.answers("readable") == ["no", "no"]
+        assert ["could not read 3 Secrets" in alert["text"] for alert in alerts] == [True]
+        assert "backup-unreadable" in metrics.read_text()
+        for place in (host.near, host.files):
+            assert "backup-unreadable" in host.warnings(place, "--state-dir", tmp_path / "laptop")
+        drill = ("drill", "--etcd", host.plane.peer.etcd, "-i", host.key)
+        assert [host.run(*drill, place) for place in ("near", host.files)] == [3, 3]
+        assert host.run("kit", "near") == 4
+        assert host.run("report", "--since", "1d") != 0
+        assert "cannot decrypt" in host.out
+
+        write_keys(host, RIGHT)
+        assert host.run("run", "--once") == 0, host.out
+        assert (host.warnings(), len(alerts)) == ({}, 2)
+
+
+def test_the_last_readable_backup_outlives_the_retention(host: AssessedHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    def night(age: int) -> list[str]:
+        monkeypatch.setattr(SystemClock, "now", lambda _: datetime.now(UTC) - timedelta(days=age))
+        host.run("run", "--now", "-o", "json")
+        for file in host.near.rglob("*"):  # retention also asks the clock of the storage
+            if file.stat().st_mtime > (then := SystemClock().now().timestamp()):
+                os.utime(file, (then, then))
+        return [copy["point"] for copy in json.loads(host.out)["copies"]]
+
+    older, readable = night(40), night(38)
+    write_keys(host, OVERWRITTEN)
+    unreadable, *_ = [night(age) for age in range(36, -1, -4)]
+    kept = {point["id"] for point in host.json("list", "near")} | {file.name for file in host.files.iterdir()}
+    assert kept & {*older, *readable, *unreadable} == set(readable)
+    assert len(list(host.files.glob("*.files.tar.age"))) == len(list(host.files.glob("*.db.zst.age")))
+
+
+def test_the_printed_line_gives_values_up_and_hides_no_others(host: AssessedHost) -> None:
+    with host.plane.client() as client:
+        client.kv.put(*secrets("aesgcm:lost:c", 1, "/registry/secrets/old")[0])
+    assert host.run("run", "--now") == 3
+    host.add_setting(re.search(r"given_up = .*", host.warnings()["backup-unreadable"]["remedy"])[0])
+    assert host.run("run", "--now") == 0, host.out
+    write_keys(host, OVERWRITTEN)
+    assert host.run("run", "--now") == 3
+
+
+@pytest.mark.parametrize("answer", ["elsewhere", "yes"])
+def test_a_host_with_only_etcd_warns_until_a_person_says_where_the_key_is(host: AssessedHost, answer: str) -> None:
+    (host.plane.manifests / "kube-apiserver.yaml").unlink()
+    host.plane.path(KEYS).rename(host.plane.path("/copy.yaml"))
+    assert host.run("run", "--now") == 3
+    remedy = host.warnings()["backup-unreadable"]["remedy"]
+    if answer == "yes":
+        host.edit('"kubeadm"', '"kubeadm", "/copy.yaml"')
+    else:
+        host.add_setting(re.search(r"keys_elsewhere = \w+", remedy)[0])
+    assert host.run("run", "--now") == 0, host.out
+    assert (host.warnings(), host.answers("readable"), host.answers("complete")) == (
+        {},
+        [answer] * 2,
+        ["elsewhere"] * 2,
+    )
+
+
+def test_the_files_follow_the_flags_and_the_mounts(host: AssessedHost) -> None:
+    host.plane.kubelet.pause()  # it would create a directory for a missing mount
+    wanted = {
+        "/srv/a.pub",
+        "/srv/b.pub",
+        "/srv/sni.crt",
+        "/srv/sni.key",
+        "/srv/audit",
+        "/srv/proxy-ca.crt",
+        "/srv/proxy-ca.key",
+    }
+    wanted |= {"/etc/haproxy/haproxy.cfg", "/etc/keepalived/check.sh"}
+    unwanted = {"/etc/hosts", "/var/log/balancer/today", "/srv/overridden"}
+    for path in wanted | unwanted:
+        write_file(host, path)
+    write_flags(
+        host,
+        f"--encryption_provider_config={KEYS}",
+        *("--service-account-key-file=/srv/a.pub", "--service-account-key-file", "/srv/b.pub"),
+        *("--audit-policy-file=/srv/overridden", "--audit_policy_file=/srv/audit"),
+        *(
+            "--tls-sni-cert-key=/srv/sni.crt,/srv/sni.key:a.invalid,b.invalid",
+            "--requestheader-client-ca-file=/srv/proxy-ca.crt",
+        ),
+    )
+    mounted = ("/etc/haproxy/haproxy.cfg", "/etc/keepalived", "/etc/hosts", "/var/log/balancer")
+    host.plane.write_manifest("haproxy", ["haproxy"], mounts={f"/in{path}": path for path in mounted})
+    assert host.run("run", "--now") == 0, host.out
+    assert stored_paths(host) & (wanted | unwanted) == wanted
+
+    host.plane.path("/etc/haproxy/haproxy.cfg").unlink()
+    assert host.run("run", "--now") == 3
+    write_file(host, "/etc/haproxy/haproxy.cfg")
+    assert host.answers("complete") == ["no", "no"]
+    assert host.warnings()["companion-left-out"]["subject"] == "/etc/haproxy/haproxy.cfg"
+
+
+def test_a_plain_backup_without_its_certificates_is_incomplete(host: AssessedHost) -> None:
+    assert host.run("run", "--now") == 0, host.out
+    assert f"{PKI}/etcd/ca.crt" in stored_paths(host)
+    assert host.run("verify", host.files, "-i", host.key) == 0, host.out
+    max(host.files.glob("*.files.tar.age")).unlink()
+    assert "backup-incomplete" in host.warnings()
+
+
+def test_an_archive_is_not_ok_while_it_is_ahead_of_its_keys(host: AssessedHost) -> None:
+    host.edit('keep = "3d"', 'keep = "3d"\narchive = "2d"')
+    host.run("run", "--once")
+    write_keys(host, "aesgcm:two:b", RIGHT)
+    assert "keys-changed" in host.warnings()
+    assert host.json("run", "--once")["due"].keys() == {"near", "files"}
+    assert "keys-changed" not in host.warnings()
+    assert not host.json("run", "--once")["due"]
+
+
+def test_the_last_release_and_this_one_share_their_backups_in_silence(host: AssessedHost, tmp_path: Path) -> None:
+    with ReleasedProgram(RELEASES[0], tmp_path / "released", host.environment) as released:
+        released("run", "--now")
+        assert (host.warnings(), host.answers("readable")) == ({}, ["unknown"] * 2)
+        assert host.run("run", "--now") == 0, host.out
+        released("status")
+        released("restore", "near", "--to", tmp_path / "new.db", "--companions", tmp_path / "files")
+        released("snapshot", "restore", host.files, "--data-dir", tmp_path / "plain", "--identity", host.key)
+        released("run", "--now")
