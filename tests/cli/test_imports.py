@@ -25,7 +25,7 @@ MAY_LOAD = {
     "snapshot save": CLIENT,
     "snapshot status": "",
     "snapshot restore": OWNER,
-    "backup": f"{CLIENT} {REPOSITORY} .config .history .policy",
+    "backup": f"{CLIENT} {REPOSITORY} .config .history .kube .policy",
     "restore": f"{OWNER} {REPOSITORY}",
     "restore --to": f".https {REPOSITORY}",
 }

@@ -307,7 +307,7 @@ def test_companions_of_the_configuration_are_stored_and_their_absence_is_a_warni
     assert by_name(again)["near"]["findings"][0]["code"] == "companion-left-out"
     lacking = [found for found in host.status(3)["findings"] if found["code"] == "companion-left-out"]
     assert len(lacking) == 1
-    assert "in the last backup" in lacking[0]["evidence"]
+    assert "kit.near" in lacking[0]["evidence"]
 
 
 def test_a_state_directory_that_cannot_be_written_costs_no_plain_copy(host: Host) -> None:

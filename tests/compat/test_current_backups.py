@@ -75,7 +75,7 @@ def test_a_named_member_without_a_quorum_is_saved_with_a_warning(
     cluster: PartitionedCluster, host: RepositoryCli
 ) -> None:
     with cluster.cut_off("three"):
-        for words in (("save", host.place / "saved.db", "-q"), ("rotate", host.place, "--keep-days", "7")):
+        for words in (("save", host.place / "saved.db", "-q"), ("rotate", host.place, "--keep", "7d")):
             assert host.run("snapshot", *words, "--endpoints", cluster.members["three"].endpoint, *IMPATIENT) == 3
             assert "no quorum" in " ".join((host.out + host.err).split())
     assert len(list(host.place.glob("*.db"))) == 2

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay import errors
@@ -102,23 +103,26 @@ def _check_cluster_keys(store: OpenedStore, companions: CompanionSet | None) -> 
 
 def _check_readable(store: OpenedStore, files: Iterable[CompanionFile], settings: BackupSettings) -> _Readable:
     """The file that the API server names decides: a new machine starts with it, and not with a copy beside it."""
-    from backstay.kube.encryption.configuration import read_configuration
+    configurations = [file for file in files if _kind_of(file) == ENCRYPTION and not file.listed.link]
+    named = [file for file in configurations if file.listed.kind == ENCRYPTION]
+    results = [_decrypt_with(file, store, settings) for file in named or configurations]
+    return min(results, key=lambda result: len(result.findings)) if results else _decrypt_with(None, store, settings)
+
+
+def _decrypt_with(file: CompanionFile | None, store: OpenedStore, settings: BackupSettings) -> _Readable:
     from backstay.kube.encryption.readability import check_store
 
-    configurations = [file for file in files if _kind_of(file) == ENCRYPTION and not file.listed.link]
-    if not configurations:
+    if file is None:
         return _judge(check_store(store, None), "", settings)
-    results = []
-    for file in [file for file in configurations if file.listed.kind == ENCRYPTION] or configurations:
-        path = file.listed.path
-        try:
-            results.append(
-                _judge(check_store(store, read_configuration(decode_text(file.content), path)), path, settings)
-            )
-        except (errors.EncryptionConfigInvalid, UnicodeError) as problem:
-            remedy = advice("do not restart the API servers; correct {}, and run `backstay run --now`", path)
-            results.append(_Readable(Answer.NO, (BACKUP_UNREADABLE.at(settings.cluster, str(problem), remedy=remedy),)))
-    return min(results, key=lambda result: len(result.findings))
+    from backstay.kube.encryption.configuration import read_configuration
+
+    path = file.listed.path
+    try:
+        decryption = read_configuration(decode_text(file.content), path)
+    except (errors.EncryptionConfigInvalid, UnicodeError) as problem:
+        result = _judge(check_store(store, None), path, settings)
+        return result._replace(findings=tuple(replace(found, evidence=str(problem)) for found in result.findings))
+    return _judge(check_store(store, decryption), path, settings)
 
 
 def _judge(found: Readability, path: str, settings: BackupSettings) -> _Readable:
