@@ -55,7 +55,7 @@ def killed_for_memory(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     """Sound data, no process, and a journal that says why."""
     golden.unpack("3.5.35/killed", root / "var/lib/etcd")
     (root / "var/lib/etcd").chmod(0o700)
-    patch.setattr(LocalHost, "journal", lambda self, unit: KILLED)
+    patch.setattr(LocalHost, "journal", lambda *_: KILLED)
     with _silent_address() as address:
         _write_unit(root, peers.peer("3.5.35"), f"http://{address}")
         yield

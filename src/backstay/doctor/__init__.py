@@ -2,6 +2,7 @@
 
     probes/      read the host, the files and the members, each with a deadline; the result is one value, `facts`
     subjects/    one subject a file: its findings, the checks that report them, and its rules with their advice
+    vitals/      the metrics and the recent log of an etcd that serves, and the rules that say why it is slow
     signatures   the messages in logs that prove a finding; `backstay explain` reads the same table
     priority     the order of all rules: a cause comes before its consequences
     diagnosis    the first rule that applies; an all-clear also needs the verdict on the cluster

@@ -18,6 +18,7 @@ from backstay.doctor.subjects import (
     quota,
     releases,
     settings,
+    stalls,
     tls,
 )
 
@@ -27,8 +28,8 @@ ALL: tuple[Check, ...] = (
     *(process.processes, network.addresses, disk.owners, process.machine, api_server.readiness, api_server.address),
     *(data.database, releases.data_releases, tls.certificates, disk.permissions, quorum.members),
     *(members.member_list, members.clusters, members.peers, network.connections, members.own_member, quorum.hashes),
-    *(network.exposure, backups.backups, tls.clock, disk.sync_latency, quota.large_keys, releases.releases),
-    *(last_words.etcd_log, releases.upgrade, installation.probes),
+    *(stalls.stalls, network.exposure, backups.backups, tls.clock, disk.sync_latency, quota.large_keys),
+    *(releases.releases, last_words.etcd_log, releases.upgrade, installation.probes),
 )
 
 __all__ = ["ALL"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, Peer, StoredFacts
@@ -9,7 +10,7 @@ from backstay.errors.unknown import Unknown, known
 from backstay.etcd.connection_options import Endpoint
 from backstay.formats.membership import Member
 from backstay.host.discovery.urls import ADVERTISED, urls_of
-from backstay.verdict.membership import name_of
+from backstay.verdict.membership import have_equal_hashes, name_of, serve_together
 from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLog, Source, Status, at_revision
 
 
@@ -21,6 +22,7 @@ def state_of(facts: Facts) -> ClusterState:
     members = _as_listed(members_of(facts))
     compared = facts.compared if isinstance(facts.compared, ClusterState) else ClusterState(members=())
     read = {member.host: member for member in compared.members}
+    read |= _with_common_revision(members, read)
     members = [_as_read(member, read.get(member.host), members[0]) for member in members]
     unread = (member for member in members if member.serves and member.revision and compared.data_of(member) is None)
     return ClusterState(
@@ -142,6 +144,18 @@ def _with_answer(member: MemberState, answer: Answer) -> MemberState:
         peer_urls=member.peer_urls
         or next((m.peer_urls for m in answer.members if m.member_id == answer.member_id), ()),
     )
+
+
+def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberState]) -> dict[str, MemberState]:
+    """The probe hashes one member of each cluster again, at this host's revision. Its equals need the same hash, to stay equal."""
+    serving = [member for member in members if member.serves and member.host in read]
+    rehashed = [member for member in serving if read[member.host].hash != member.hash]
+    return {
+        member.host: replace(read[member.host], hash=read[equal.host].hash)
+        for equal in rehashed
+        for member in serving
+        if member.hash is not None and serve_together(member, equal) and have_equal_hashes(member, equal) is not False
+    }
 
 
 def _as_read(member: MemberState, read: MemberState | None, own: MemberState) -> MemberState:

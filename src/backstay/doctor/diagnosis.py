@@ -5,28 +5,33 @@ The rules find a cause on this machine. Whether the cluster is healthy is decide
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import assert_never
 
 from backstay.doctor import recovery
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts
-from backstay.doctor.priority import RULES, SYMPTOMS, order_for
+from backstay.doctor.priority import OF_STALLS, PRECAUTIONS, RULES, SYMPTOMS, order_for
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
-from backstay.doctor.subjects import disk, installation, members, quorum, quota
+from backstay.doctor.subjects import backups, disk, installation, members, network, quorum, quota, releases, stalls, tls
+from backstay.doctor.vitals.member import Vitals
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known, selecting
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown
+from backstay.recover.host.reachability import OPEN_THE_PORTS
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe, describe_links
 from backstay.verdict.table import decide
 
 NONE = "none"
+UNKNOWN = stalls.unstable.cause
 CAUSES = frozenset(rule.cause for rule in RULES)
+
+_MEMBER_LIST = suggest(OWN, "sudo backstay ctl member list -w table")
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +53,7 @@ class Diagnosis:
     unknowns: tuple[Unknown, ...] = ()
     own_summary: str = ""
     """If `summary` says that the state of other hosts is unknown: the rest of it, for a caller that sees those hosts."""
+    background: stalls.Background = field(default_factory=stalls.Background)
 
     @property
     def sentence(self) -> str:
@@ -65,7 +71,15 @@ def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
 
 def diagnose_with(checks: Sequence[Check], facts: Facts) -> Diagnosis:
     """Run `checks`, and find the cause."""
-    return diagnose(run_checks(checks, facts), facts, checks_members=quorum.members in checks)
+    diagnosis = diagnose(run_checks(checks, facts), facts, checks_members=quorum.members in checks)
+    return replace(diagnosis, background=background_for(diagnosis.cause, facts.vitals, sound_subjects(checks, facts)))
+
+
+def background_for(cause: str, vitals: Sequence[Vitals], fine: Sequence[str]) -> stalls.Background:
+    """What the vital signs add to an answer. An outage with a known cause has stalls too, which are no news."""
+    if cause not in (NONE, quorum.slow.cause, *(rule.cause for rule in OF_STALLS)):
+        return stalls.Background()
+    return stalls.background_of(vitals, fine, is_unknown=cause in (UNKNOWN, quorum.slow.cause))
 
 
 def diagnose(findings: Iterable[Finding], facts: Facts, *, checks_members: bool = True) -> Diagnosis:
@@ -91,28 +105,73 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
         return _advised(unfinished, facts.blocked, codes)
     if facts.upgrade_to and facts.blocked is None:
         return _of_upgrade(findings, facts)
+    stalled = _of_stalls(findings, facts)
     for rule in order_for(facts):
         proofs = (finding for kind in rule.proven_by for finding in findings if finding.code == kind.code)
         if (proof := next(proofs, None)) is not None and all(kind.code in codes for kind in rule.needs):
+            if rule is quorum.slow and stalled is not None:
+                return stalled
             return _by_rule(rule, proof, findings, facts)
-    worst = max(findings, key=lambda finding: finding.severity, default=None)
-    explain = suggest(OWN, "backstay explain {}", worst.code) if worst is not None else NO_COMMAND
+    worst = max(findings, key=_importance, default=None)
     if worst is not None and worst.severity is Severity.ERROR:
-        return _advised(Diagnosis(worst.code, worst.sentence, findings), Decision(worst.remedy, explain), {worst.code})
-    unhealthy = next(_unhealthy_clusters(facts), None)
-    if unhealthy is not None and checks_members:
-        proof, given = unhealthy
         return _advised(
-            Diagnosis(proof.code, "A cluster is not healthy", (proof, *findings), proof), given, {proof.code}
+            Diagnosis(worst.code, worst.sentence, findings), Decision(worst.remedy, _explain(worst)), {worst.code}
         )
-    has_warnings = worst is not None and worst.severity is Severity.WARNING
+    unhealthy = next(_unhealthy_clusters(findings, facts), None)
+    if unhealthy is not None and checks_members:
+        return unhealthy
+    return stalled or _without_cause(findings, unhealthy.proof if unhealthy is not None else None, facts)
+
+
+def _of_stalls(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis | None:
+    proven = ((rule, finding) for finding in findings for rule in OF_STALLS if finding.code == rule.proven_by[0].code)
+    return next((_by_rule(rule, proof, findings, facts) for rule, proof in proven), None)
+
+
+def _without_cause(findings: tuple[Finding, ...], unhealthy: Finding | None, facts: Facts) -> Diagnosis:
+    warning = main_warning(findings)
     if unhealthy is not None:
-        summary = f"These checks have found no cause, but {unhealthy[0].evidence}."
+        summary = f"These checks have found no cause, but {unhealthy.evidence}."
     elif facts.stored is not None and not _has_verdict(facts):
         summary = "No error was found in the files. doctor has not checked whether etcd runs."
     else:
-        summary = "Nothing is broken; see the warnings." if has_warnings else "Nothing is wrong."
-    return Diagnosis(NONE, summary, findings, next_command=explain if has_warnings else NO_COMMAND)
+        summary = all_clear(findings)
+    return Diagnosis(NONE, summary, findings, next_command=_explain(warning) if warning else NO_COMMAND)
+
+
+def all_clear(findings: Sequence[Finding]) -> str:
+    """The answer for a healthy cluster. The past never justifies a recovery, but it forbids a bare all-clear."""
+    if main_warning(findings) is not None:
+        return "Nothing is broken; see the warnings."
+    if any(finding.code == stalls.RECENT_STALL.code for finding in findings):
+        return "etcd serves now, but has had trouble."
+    return "Nothing is wrong."
+
+
+def main_warning(findings: Iterable[Finding]) -> Finding | None:
+    """The warning that a person should read first."""
+    return max((finding for finding in findings if finding.severity is Severity.WARNING), key=_importance, default=None)
+
+
+def sound_subjects(checks: Collection[Check], facts: Facts) -> tuple[str, ...]:
+    """The usual suspects that were looked at, and about which there is no finding."""
+    suspects = (
+        ("disk space", disk.space, bool(facts.disks)),
+        ("quota", quota.quota, quota.is_known(facts)),
+        ("certificates", tls.certificates, bool(facts.certificates)),
+        ("clock", tls.clock, facts.data_dir is not None and facts.clock is not None and facts.clock.is_synchronized),
+    )
+    return tuple(
+        name for name, check, is_seen in suspects if is_seen and check in checks and not run_checks([check], facts)
+    )
+
+
+def _importance(finding: Finding) -> tuple[Severity, bool, bool]:
+    return finding.severity, finding.code == backups.KEYS_GONE.code, finding.code not in PRECAUTIONS
+
+
+def _explain(finding: Finding) -> Command:
+    return suggest(OWN, "backstay explain {}", finding.code)
 
 
 def _has_verdict(facts: Facts) -> bool:
@@ -120,18 +179,38 @@ def _has_verdict(facts: Facts) -> bool:
     return facts.installation is not None or facts.live is not None
 
 
-def _unhealthy_clusters(facts: Facts) -> Iterator[tuple[Finding, Decision]]:
-    """A finding and its advice for each etcd of this host whose verdict is not "healthy"."""
-    if _has_verdict(facts):
-        verdict = decide(state := state_of(facts))
-        if (severity := _severity_of(verdict)) is not None:
-            evidence = ": ".join(filter(None, (describe(verdict), describe_links(state.members))))
-            found = replace(quorum.NOT_HEALTHY.at("the cluster", evidence), severity=severity)
-            yield found, Decision(advice("{}run doctor on the other hosts", recovery.doctor_first(facts)))
+def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator[Diagnosis]:
+    """An answer for each etcd of this host whose verdict is not "healthy", although no rule has found a cause."""
+
+    def answer(cause: str, summary: str, proof: Finding, given: Decision) -> Diagnosis:
+        return _advised(Diagnosis(cause, summary, tuple(dict.fromkeys((proof, *findings))), proof), given, {proof.code})
+
+    if _has_verdict(facts) and (severity := _severity_of(verdict := decide(state := state_of(facts)))) is not None:
+        links = describe_links(state.members)
+        evidence = ": ".join(filter(None, (describe(verdict), links)))
+        found = replace(quorum.NOT_HEALTHY.at("the cluster", evidence), severity=severity)
+        task = advice(
+            "{}compare the members in etcd's list with those that run, and read their logs",
+            recovery.doctor_first(facts),
+        )
+        if links:
+            yield answer(
+                found.code,
+                "A member cannot connect to another",
+                found,
+                Decision(OPEN_THE_PORTS, network.show_firewall()),
+            )
+        elif doubled := next((one for one in findings if one.code == members.MEMBER_DOUBLED.code), None):
+            yield answer(
+                doubled.code, "The cluster lists a member twice", doubled, Decision(doubled.remedy, _MEMBER_LIST)
+            )
+        else:
+            yield answer(UNKNOWN, UNKNOWN, found, Decision(task, _MEMBER_LIST))
     for other in () if isinstance(facts.other_etcds, Unknown) else facts.other_etcds:
         if _severity_of(other.verdict) is not None:  # it may have been stopped on purpose, so this is only a warning
             found = quorum.NOT_HEALTHY.at(f"the etcd in {other.installation.data_dir}", describe(other.verdict))
-            yield replace(found, severity=Severity.WARNING), recovery.examine_other_etcd(other.installation)
+            found, given = replace(found, severity=Severity.WARNING), recovery.examine_other_etcd(other.installation)
+            yield answer(found.code, "Another etcd of this host is not healthy", found, given)
 
 
 def _severity_of(verdict: verdicts.Verdict) -> Severity | None:
@@ -193,12 +272,13 @@ def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     if not refused:
         others = " Each of the other members has its own log: check them too." if facts.peers else ""
         return Diagnosis(NONE, f"Nothing was found that etcd {facts.upgrade_to} refuses.{others}", findings)
+    harm = "bring former members back" if refused[0].code == releases.MEMBERS_KEPT.code else "not start here"
     return Diagnosis(
         "upgrade-refused",
-        f"etcd {facts.upgrade_to} will not start here",
+        f"etcd {facts.upgrade_to} will {harm}",
         findings,
         refused[0],
-        suggest(OWN, "backstay explain {}", refused[0].code),
+        _explain(refused[0]),
         refused[0].remedy,
         explains=tuple(sorted({finding.code for finding in refused})),
     )

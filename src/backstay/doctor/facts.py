@@ -17,6 +17,8 @@ from backstay.backups.folder.survey import Survey
 from backstay.backups.restore.backup_files import BackupFacts, BackupFile
 from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.cluster.peer_handshake import FailedHandshake
+from backstay.doctor.vitals.history import Sample
+from backstay.doctor.vitals.member import Vitals
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.unknown import Maybe, Unknown, known
@@ -190,6 +192,8 @@ class History(NamedTuple):
     """The index of the newest request of a client of the v2 API that etcd would replay."""
     unread: str = ""
     """Why a part of what etcd reads at its start was not checked."""
+    members: tuple[StoredMember, ...] = ()
+    """The list in the database, which etcd uses from 3.6 on."""
 
 
 class OtherStore(NamedTuple):
@@ -368,6 +372,10 @@ class Facts:
     other_etcds: Maybe[tuple[OtherEtcd, ...]] = ()
     survivors: tuple[Survivor, ...] = ()
     """This host's member, and those in the lines of --seen. Empty without such lines."""
+    vitals: tuple[Vitals, ...] = ()
+    """The vital signs of the members that have answered."""
+    samples: tuple[Sample, ...] = ()
+    """What `run` has measured earlier, oldest first."""
 
     # The logs
     log: Maybe[Log] | None = None
@@ -438,8 +446,7 @@ class Facts:
 
     def processes_of(self, *programs: str) -> tuple[Process, ...]:
         """The processes of these programs, without those in users' pods."""
-        own = (process for process in self.processes if not process.is_workload)
-        return tuple(process for process in own if {process.name, Path(process.arguments[0]).name} & {*programs})
+        return tuple(process for process in self.processes if process.runs(*programs))
 
     @property
     def disks(self) -> tuple[DiskSpace, ...]:

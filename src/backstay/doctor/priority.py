@@ -22,8 +22,19 @@ from backstay.doctor.subjects import (
     quota,
     releases,
     settings,
+    stalls,
     tls,
 )
+
+OF_STALLS = (
+    stalls.crashes,
+    stalls.starved,
+    stalls.slow_disk,
+    stalls.heavy_requests,
+    stalls.slow_network,
+    stalls.unstable,
+)
+"""These concern an etcd that serves. They come even after the verdict, unless they explain why a read has timed out."""
 
 RULES = (
     # Work that was begun must end first.
@@ -143,6 +154,7 @@ RULES = (
     settings.forced,
     members.default_address,
     members.learner_not_started,
+    *OF_STALLS,
 )
 
 SYMPTOMS = frozenset(
@@ -161,17 +173,31 @@ SYMPTOMS = frozenset(
 )
 """The findings that follow from any cause."""
 
+PRECAUTIONS = frozenset(
+    kind.code
+    for kind in (
+        members.MANIFEST_UNSEALED,
+        members.MEMBERS_DIFFER_FROM_MANIFEST,
+        disk.MODE_TOO_OPEN,
+        releases.RELEASE_DEFECT,
+        releases.V2_CONTENT_AHEAD,
+    )
+)
+"""The warnings that many a healthy cluster has from its first day. Every other warning is more important."""
+
 _BLOCK_A_RECOVERY = ("image-missing", "kubelet-fails", "disk-full", "disk-read-only", "inodes-gone", "database-locked")
 _BLOCK_A_START = ("settings-wrong", "owner-wrong", "out-of-memory", "port-taken")
 
 
 def order_for(facts: Facts) -> tuple[Rule, ...]:
-    """`RULES`, with two exceptions.
+    """`RULES` without `OF_STALLS`, and with two exceptions.
 
     A cluster that serves is not broken because of a directory beside it, so that comes last. And a recovery cannot be resumed
     while something outside the data keeps its etcd from starting, so that comes first.
     """
-    rules = sorted(RULES, key=lambda rule: facts.serves and rule is data.elsewhere)
+    rules = sorted(
+        (rule for rule in RULES if rule not in OF_STALLS), key=lambda rule: facts.serves and rule is data.elsewhere
+    )
     if facts.open_recovery != "--resume" or facts.open_repair:
         return tuple(rules)
     blocking = (*_BLOCK_A_RECOVERY, *(_BLOCK_A_START if facts.revision else ()))

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import math
+import re
+from collections.abc import Iterator
 from http import HTTPStatus
 
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
@@ -12,21 +15,53 @@ from backstay.runtime.clock import SystemClock
 
 _SECONDS = 10.0
 _LARGEST_PAGE = 16 << 20
+_LABEL = re.compile(r'(\w+)="([^"]*)"')
+
+
+class Metrics:
+    """A page in the text format of Prometheus. A metric that it lacks has the value 0."""
+
+    def __init__(self, page: str) -> None:
+        self._page = f"\n{page}"
+
+    def samples(self, name: str) -> Iterator[tuple[dict[str, str], float]]:
+        """The labels and the value of each series of a metric."""
+        for labels, value in re.findall(
+            rf"\n{re.escape(name)}(\{{.*\}})? (-?\d+(?:\.\d+)?(?:e[+-]?\d\d?)?)", self._page
+        ):
+            yield dict(_LABEL.findall(labels)), float(value)
+
+    def total(self, name: str, **wanted: str) -> float:
+        """The sum of the series that have the `wanted` labels."""
+        return sum(value for labels, value in self.samples(name) if wanted.items() <= labels.items())
+
+    def count(self, name: str, **wanted: str) -> int:
+        """Like `total`, for a metric with whole numbers."""
+        return round(self.total(name, **wanted))
+
+    def label_values(self, name: str, label: str) -> list[str]:
+        """The values that `label` has in the series of a metric, in the order of the page."""
+        return list(dict.fromkeys(labels[label] for labels, _ in self.samples(name) if label in labels))
+
+    def count_above(self, histogram: str, limit: float, **wanted: str) -> int:
+        """How many observations are known to exceed `limit`: those beyond the first bucket that contains it."""
+        bounds = self.label_values(f"{histogram}_bucket", "le")
+        if (bound := next((bound for bound in bounds if limit <= float(bound) < math.inf), None)) is None:
+            return 0
+        return self.count(f"{histogram}_count", **wanted) - self.count(f"{histogram}_bucket", le=bound, **wanted)
 
 
 def read_metric(options: ConnectionOptions, endpoint: Endpoint, name: str) -> float | None:
     """The value of the metric `name`, which has no labels; None if the member does not provide it."""
-    for line in read_page(options, endpoint, "/metrics").splitlines():
-        if line.startswith(f"{name} "):
-            return float(line.split()[1])
-    return None
+    samples = Metrics(read_page(options, endpoint, "/metrics")).samples(name)
+    return next((value for labels, value in samples if not labels), None)
 
 
-def read_page(options: ConnectionOptions, endpoint: Endpoint, path: str) -> str:
+def read_page(options: ConnectionOptions, endpoint: Endpoint, path: str, seconds: float = _SECONDS) -> str:
     """The page at `path`; empty if the member does not provide it."""
-    connection = http_connection(endpoint.host or "localhost", endpoint.port, timeout=_SECONDS)
+    connection = http_connection(endpoint.host or "localhost", endpoint.port, timeout=seconds)
     try:
-        connection.sock = connect(endpoint, _SECONDS)
+        connection.sock = connect(endpoint, seconds)
         if endpoint.is_tls:
             context = context_of(options.credentials, SystemClock(), "http/1.1")
             host = server_name(endpoint, options.credentials)

@@ -17,6 +17,11 @@ from backstay.errors.unknown import Maybe
 from backstay.host.silent_mounts import Mount
 from backstay.https.loopback import is_loopback
 
+LOG_LINES = 2000
+"""How many lines are usually read from the end of a log."""
+PROXY_COMMANDS = ("grpc-proxy", "gateway")
+"""With one of these as its first argument, the program `etcd` has no data, and is no member."""
+
 
 @dataclass(frozen=True, slots=True)
 class Process:
@@ -42,6 +47,12 @@ class Process:
     static_pod: str = ""
     working_directory: str = ""
     container_root: Path | None = None
+
+    def runs(self, *programs: str) -> bool:
+        """Whether it runs one of the `programs` for this host: not in a user's pod or in a lab, and not as a proxy."""
+        is_proxy = any(word in PROXY_COMMANDS for word in self.arguments[1:2])
+        has_name = self.name in programs or PurePath(self.arguments[0]).name in programs
+        return has_name and not self.is_workload and not is_proxy
 
     def flag(self, name: str) -> str | None:
         """The value of `--name=value` or `--name value` on the command line; None if it is not given."""
@@ -214,8 +225,12 @@ class Host(Protocol):
         """For each descriptor of a process, the link that leads to its file, and the file's name. Empty if they cannot be read."""
         ...
 
-    def journal(self, unit: str) -> tuple[str, ...]:
+    def journal(self, unit: str, lines: int = LOG_LINES) -> tuple[str, ...]:
         """The newest lines of `unit` in systemd's journal, oldest first, each after its time; empty if there is no journal."""
+        ...
+
+    def kernel_log(self) -> tuple[str, ...]:
+        """Like `journal`, for the messages of the kernel."""
         ...
 
     def disk(self, path: Path) -> DiskSpace | None:

@@ -10,8 +10,8 @@ import re
 from pathlib import Path
 
 from backstay.host.commands import run_command
+from backstay.host.interface import LOG_LINES
 
-LINES = 2000
 COMMAND_SECONDS = 15.0
 _DIRECTORY = "var/log/journal"
 KLOG = re.compile(r"(?:^|\s)([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ ")
@@ -19,10 +19,10 @@ KLOG = re.compile(r"(?:^|\s)([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ ")
 _ORIGIN = re.compile(r"^(\d{4}-\d\d-\d\dT\S+) \S+ \S+?(?:\[\d+\])?: ")
 
 
-def read_journal(journalctl: Path, root: Path, unit: str) -> tuple[str, ...]:
-    """The newest lines of `unit`, oldest first. If `root` is not `/`, they come from the journal files below `root`."""
+def read_journal(journalctl: Path, root: Path, selector: str, lines: int) -> tuple[str, ...]:
+    """The newest `lines` that an option selects, oldest first. If `root` is not `/`, they come from the files below `root`."""
     directory_flags = [] if root == Path("/") else ["--directory", str(root / _DIRECTORY)]
-    return tuple(map(without_origin, _lines(journalctl, "--output=short-iso", f"--unit={unit}", *directory_flags)))
+    return tuple(map(without_origin, _lines(journalctl, "--output=short-iso", selector, *directory_flags, lines=lines)))
 
 
 def read_run(journalctl: Path, run: str) -> tuple[str, ...]:
@@ -36,8 +36,8 @@ def last_run(journalctl: Path, unit: str) -> str:
     return ids[-1] if ids else ""
 
 
-def _lines(journalctl: Path, *chosen: str) -> tuple[str, ...]:
-    command = [str(journalctl), "--no-pager", "--quiet", f"--lines={LINES}", *chosen]
+def _lines(journalctl: Path, *chosen: str, lines: int = LOG_LINES) -> tuple[str, ...]:
+    command = [str(journalctl), "--no-pager", "--quiet", f"--lines={lines}", *chosen]
     done = run_command(command, variables=("DBUS_*", "SYSTEMD_*"), timeout=COMMAND_SECONDS)
     return tuple(done.stdout.splitlines())
 

@@ -13,6 +13,7 @@ from backstay import errors
 from backstay.host import procfs
 from backstay.host.containers import Crictl
 from backstay.host.interface import (
+    LOG_LINES,
     ClockState,
     Connection,
     ContainerControl,
@@ -106,15 +107,21 @@ class LocalHost:
             status = path.stat()
         except OSError:
             return None
-        return procfs.lock_holder(self._proc, status.st_dev, status.st_ino)
+        return procfs.lock_holder(self._proc, status)
 
     def open_files(self, pid: int) -> Mapping[Path, str]:
         return {Path(link): name for link, name in procfs.descriptors(self._proc, pid)}
 
-    def journal(self, unit: str) -> tuple[str, ...]:
+    def journal(self, unit: str, lines: int = LOG_LINES) -> tuple[str, ...]:
+        return self._journal(f"--unit={unit}", lines)
+
+    def kernel_log(self) -> tuple[str, ...]:
+        return self._journal("--dmesg", LOG_LINES)
+
+    def _journal(self, selector: str, lines: int) -> tuple[str, ...]:
         journalctl = shutil.which("journalctl")
         has_one = self._is_whole or self.path("/var/log/journal").is_dir()
-        return read_journal(Path(journalctl), self.root, unit) if journalctl and has_one else ()
+        return read_journal(Path(journalctl), self.root, selector, lines) if journalctl and has_one else ()
 
     def disk(self, path: Path) -> DiskSpace | None:
         existing = path

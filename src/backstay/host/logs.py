@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 from collections.abc import Sequence
@@ -14,13 +15,14 @@ LONGEST = 300
 SHORT_LIFE_SECONDS = 600
 """If etcd does not serve within some minutes after its start, the kubelet or systemd ends it."""
 BEGINS = re.compile(r"starting an etcd server|etcd Version: ")
+SERVES = "ready to serve client requests"
+SIGNAL = re.compile(r"received (?:\w+ )?signal[;,] shutting down")
 
-_SERVES = "ready to serve client requests"
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\S+ (?:std(?:err|out) [FP] )?")
 """The time that the container runtime or the journal has put before a line."""
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)")
 _LOCAL_TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
-_SIGNAL = re.compile(r"received (?:\w+ )?signal[;,] shutting down")
+_TIME_OF_3_4 = re.compile(r"(?:raft)?(\d{4}[-/]\d\d[-/]\d\d \d\d:\d\d:\d\d(?:\.\d+)?)")
 _PANIC = re.compile(r'"level":"panic".*?"msg":"([^"]*)"')
 _FATAL = re.compile(r'level=(?:fatal|panic) msg="((?:[^"\\]|\\.)*)"')
 _GO_STRUCT = re.compile(r" ?\{ClusterID:.*\}")
@@ -88,8 +90,8 @@ class Log:
 
 def parse_log(place: str, raw_lines: Sequence[str], modified: datetime | None = None) -> Log:
     """The part of a log that can explain a failure. Lines from before etcd last served prove nothing."""
-    plain = [_plain(line) for line in raw_lines]
-    first = max((number + 1 for number, line in enumerate(plain) if _SERVES in line), default=0)
+    plain = [plain_line(line) for line in raw_lines]
+    first = max((number + 1 for number, line in enumerate(plain) if SERVES in line), default=0)
     # Go repeats the message of a panic in a later line, but without the reason.
     repeated = {f"panic: {found[1]}" for line in plain[first:] if (found := _PANIC.search(line))}
     lines: list[str] = []
@@ -133,7 +135,17 @@ def is_error(line: str) -> bool:
     return _ERROR.search(line) is not None and _NO_ERROR.search(line) is None
 
 
-def _plain(line: str) -> str:
+def time_of(raw_line: str) -> float | None:
+    """When a line was written, in seconds since 1970. etcd 3.4 writes the local time, without a zone."""
+    with contextlib.suppress(ValueError):
+        if local := _TIME_OF_3_4.match(raw_line):
+            return datetime.fromisoformat(local[1].replace("/", "-")).timestamp()
+        if moment := _MOMENT.search(raw_line):
+            return datetime.fromisoformat(moment[0]).timestamp()
+    return None
+
+
+def plain_line(line: str) -> str:
     """The line as its program wrote it, without the additions of the container runtime or k0s."""
     line = _STAMP.sub("", line)
     if line.startswith('{"log":'):
@@ -152,7 +164,7 @@ def _killed(lines: Sequence[str]) -> int:
     for life in reversed(lives):
         times = [datetime.fromisoformat(found[0]) for line in life if (found := _LOCAL_TIME.search(line))]
         is_short = bool(times) and (times[-1] - times[0]).total_seconds() < SHORT_LIFE_SECONDS
-        has_signal = any(map(_SIGNAL.search, life))
+        has_signal = any(map(SIGNAL.search, life))
         if not is_short or (any(map(is_error, life)) and not has_signal):
             break
         count += has_signal or life is not lives[-1]

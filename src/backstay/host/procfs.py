@@ -81,7 +81,7 @@ def processes(proc: Path, containing: str = "") -> Iterator[Process]:
             started_seconds_ago=uptime - started if uptime is not None else None,
             # The whole host may run in a pod, including this process.
             is_workload=len(pod) > _STATIC_UID_LENGTH and pod != own_pod,
-            is_stopped=state in ("T", "t"),
+            is_stopped=_is_stopped(entry, state),
             unit=_last_in_cgroup(entry, _UNIT),
             static_pod=pod if len(pod) == _STATIC_UID_LENGTH else "",
         )
@@ -161,21 +161,43 @@ def addresses(proc: Path) -> frozenset[str]:
     return frozenset(found)
 
 
-def lock_holder(proc: Path, device: int, inode: int) -> LockHolder | None:
+def lock_holder(proc: Path, file: os.stat_result) -> LockHolder | None:
     """The process that has locked a whole file, and the processes that wait for the lock.
 
     1: FLOCK  ADVISORY  WRITE 2011 fe:00:5327139 0 EOF
     1: -> FLOCK  ADVISORY  WRITE 2044 fe:00:5327139 0 EOF
+
+    On btrfs, this table names the device of the file system, and `stat` that of the subvolume. Only the open file then shows
+    whether a lock is on this file: its copy in another subvolume has the same inode.
     """
-    mark = f"{os.major(device):02x}:{os.minor(device):02x}:{inode}"
+    mark = f"{os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino}"
     try:
         rows = [row.split() for row in (proc / "locks").read_text(encoding="ascii").splitlines()]
     except OSError:
         return None
-    own = [row for row in rows if mark in row]
-    holders = [int(row[4]) for row in own if row[1] != "->"]
-    waiting = tuple(int(row[5]) for row in own if row[1] == "->")
-    return LockHolder(holders[0], waiting) if holders else None
+    held = [(int(row[4]), row[5]) for row in rows if row[1] != "->" and row[5].endswith(f":{file.st_ino}")]
+    for pid, locked in held:
+        if locked == mark or _has_locked(proc, pid, locked, file):
+            return LockHolder(pid, tuple(int(row[5]) for row in rows if row[1] == "->" and locked in row))
+    return None
+
+
+def _has_locked(proc: Path, holder: int, mark: str, file: os.stat_result) -> bool:
+    """Whether a descriptor with the lock `mark` leads to `file`. The holder -1 may be any process."""
+    for pid in [holder] if holder > 0 else _pids(proc):
+        for link, _ in descriptors(proc, pid):
+            with contextlib.suppress(OSError):
+                details = (proc / str(pid) / "fdinfo" / os.path.basename(link)).read_bytes()
+                if mark.encode() in details.split() and os.path.samestat(os.stat(link), file):
+                    return True
+    return False
+
+
+def _is_stopped(entry: Path, state: str) -> bool:
+    """A debugger stops all threads. A tracer such as strace stops single ones for a moment, and the process works on."""
+    with contextlib.suppress(OSError):
+        return state == "T" or (state == "t" and all(_stat_fields(task)[0] == "t" for task in entry.glob("task/*")))
+    return False
 
 
 def is_running(proc: Path, pid: int) -> bool:

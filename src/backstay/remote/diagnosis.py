@@ -3,22 +3,32 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import assert_never
 
 from backstay.doctor.checks import ALL
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.diagnosis import NONE, Diagnosis, diagnose_with
+from backstay.doctor.diagnosis import (
+    NONE,
+    Diagnosis,
+    all_clear,
+    background_for,
+    diagnose_with,
+    main_warning,
+    sound_subjects,
+)
 from backstay.doctor.facts import Facts
 from backstay.doctor.priority import RULES
-from backstay.doctor.probes.gather import gather
-from backstay.doctor.subjects import network, quorum
+from backstay.doctor.probes.gather import Search, gather
+from backstay.doctor.subjects import network, quorum, stalls
 from backstay.doctor.subjects.installation import recovery_open
 from backstay.doctor.subjects.members import two_clusters
 from backstay.doctor.subjects.quorum import diverged
+from backstay.doctor.vitals.ailments import Ailment, Course, find_ailments
+from backstay.doctor.vitals.member import Vitals
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest, suggests
@@ -47,6 +57,7 @@ from backstay.verdict.verdicts import Conflict
 SERVES, RUNS, DOWN = "serves", "does not serve", "down"
 API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
 
+_UNEXPLAINED = (NONE, quorum.slow.cause)
 _OF_THE_NETWORK = (quorum.lost.cause, network.blocked.cause)
 """The causes that a running member finds if only the other members are missing."""
 
@@ -77,6 +88,9 @@ class HostDiagnosis:
     findings: tuple[Finding, ...] = ()
     seen: MemberState | None = None
     """Its member, for the verdict."""
+    vitals: tuple[Vitals, ...] = ()
+    """The vital signs of all members, as this host has seen them. `with_stalls` judges them together."""
+    fine: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,6 +103,7 @@ class ClusterDiagnosis:
     next_command: str = ""
     severity: Severity
     hosts: tuple[HostDiagnosis, ...]
+    background: stalls.Background = field(default_factory=stalls.Background)
 
 
 def examine_host(
@@ -96,7 +111,11 @@ def examine_host(
 ) -> HostDiagnosis:
     """Runs on the host: `doctor` with these checks. Changes nothing."""
     host, environment = session.host, session.environment
-    search = partial(search_for, login.settings(environment), data_dir, None, (), host, environment, selects=True)
+
+    def search() -> Search:
+        found = search_for(login.settings(environment), data_dir, None, (), host, environment, selects=True)
+        return replace(found, takes_vitals=stalls.stalls.name in checks)
+
     try:
         facts = replace(gather(search, host, session.clock, session.watch()), examined_hosts=examined_hosts)
     except BackstayError as problem:
@@ -107,7 +126,8 @@ def examine_host(
             if is_new(discover(host.root))
             else failure
         )
-    diagnosis = diagnose_with([check for check in ALL if check.name in checks], facts)
+    own_checks = [check for check in ALL if check.name in checks and check is not stalls.stalls]
+    diagnosis = diagnose_with(own_checks, facts)
     state, command = _state_of(facts), diagnosis.next_command
     is_recovery = any(suggests(text, "recover") for text in (command, diagnosis.decision))
     needs_other_hosts = state == EMPTY or command.is_remote or is_recovery
@@ -132,6 +152,8 @@ def examine_host(
         if state != API_SERVER_ONLY
         else None,
         findings=diagnosis.findings,
+        vitals=facts.vitals,
+        fine=sound_subjects(own_checks, facts),
     )
 
 
@@ -153,6 +175,7 @@ def diagnose_cluster(
     selection = fragment("{}{}", hosts.option, options("--data-dir", [data_dir] if data_dir else []))
     rows = _with_links(examine_all(hosts, checks, login, data_dir), hosts, data_dir)
     diagnosis = conclude(rows, selection, unfinished_work(last_progress(hosts).values()))
+    diagnosis = with_stalls(diagnosis, _look_by_ssh)
     if diagnosis.severity is not Severity.ERROR and (skew := hosts.clock_problem()) is not None:
         return ClusterDiagnosis(
             cause=skew.kind.code,
@@ -198,6 +221,39 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
             assert_never(verdict)
 
 
+def with_stalls(diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailment], str]) -> ClusterDiagnosis:
+    """Add why the cluster is slow or unstable, to the row of the ill member. `look` gives the command that shows more. Pure."""
+    views = sorted(
+        ((one, row.host) for row in diagnosis.hosts for one in row.vitals), key=lambda view: view[0].is_local
+    )
+    members = list({member.id: member for member, _ in views}.values())  # a member's own host knows most about it
+    homes = {member.id: host for member, host in views if member.is_local}
+    rows = {row.host: row for row in diagnosis.hosts}
+    for ailment in find_ailments(members):
+        finding, home = stalls.finding_of(ailment), homes.get(ailment.member.id) if ailment.member else None
+        row = rows[home or views[-1][1]]
+        row = replace(row, findings=(*row.findings, finding), severity=max(row.severity, finding.severity))
+        if ailment.course is not Course.OVER:
+            cause, sentence = ailment.cause.value, f"{stalls.summary_of(ailment)} ({finding.evidence})"
+            if home is not None and row.cause in _UNEXPLAINED:
+                row = replace(row, cause=cause, sentence=sentence, decision=finding.remedy, next_command="")
+            if diagnosis.cause in _UNEXPLAINED:
+                command = look(row, ailment) if home is not None or ailment.member is None else ""
+                diagnosis = replace(
+                    diagnosis, cause=cause, sentence=sentence, decision=finding.remedy, next_command=command
+                )
+        elif diagnosis.cause == NONE and diagnosis.severity is Severity.NOTE:
+            diagnosis = replace(diagnosis, sentence=all_clear([finding]))
+        rows[row.host], diagnosis = row, replace(diagnosis, severity=max(diagnosis.severity, finding.severity))
+    fine = [subject for subject in diagnosis.hosts[0].fine if all(subject in row.fine for row in diagnosis.hosts)]
+    return replace(diagnosis, hosts=tuple(rows.values()), background=background_for(diagnosis.cause, members, fine))
+
+
+def _look_by_ssh(row: HostDiagnosis, ailment: Ailment) -> str:
+    looks = (stalls.look_at(member, ailment.cause) for member in row.vitals if member.is_local)
+    return next((on_host(row.host, look) for look in looks if look), "")
+
+
 def _by_rows(
     rows: Sequence[HostDiagnosis],
     hosts_option: Command,
@@ -212,14 +268,15 @@ def _by_rows(
     first = min(rows, key=lambda row: (row.state != UNKNOWN, row.host not in urgent, *_urgency(row)))
     answer = partial(ClusterDiagnosis, severity=max(row.severity for row in rows), hosts=tuple(rows))
     if first.cause == NONE and isinstance(verdict, verdicts.Healthy):
+        warning = main_warning(finding for row in rows for finding in row.findings)
+        first = next((row for row in rows if warning in row.findings), first)
         look = first.next_command_by_ssh if first.severity > Severity.NOTE else ""
         return answer(cause=NONE, sentence=first.sentence, next_command=look)
     if first.cause == NONE:  # no host can see it alone
-        cause = two_clusters.cause if needs_data else quorum.NOT_HEALTHY.code
-        sentence = _sentence(verdict)
-        return answer(
-            cause=cause, sentence=sentence, next_command=recover if needs_data else "", severity=Severity.ERROR
-        )
+        answer = partial(answer, severity=Severity.ERROR)
+        if needs_data:
+            return answer(cause=two_clusters.cause, sentence=_sentence(verdict), next_command=recover)
+        return answer(cause=stalls.unstable.cause, sentence=f"unknown ({describe(verdict)})")
     alike = [row.host for row in rows if (row.cause, row.severity) == (first.cause, first.severity)]
     answer = partial(answer, cause=first.cause, sentence=f"{', '.join(alike)}: {first.sentence}")
     if first.cause == "host-unreachable":

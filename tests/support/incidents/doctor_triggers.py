@@ -47,6 +47,7 @@ from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import ClusterId, MemberId, Revision
 from backstay.verdict.state import HERE, ClusterState, EntryId, Source
+from tests.support.incidents import vital_signs
 from tests.unit.doctor import healthy
 from tests.unit.doctor.healthy import (
     DISK,
@@ -415,6 +416,14 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "certificate-usage": lambda: replace(
         down(paths={"peer-cert-file": SERVER_CERTIFICATE.path}), certificates=(replace(SERVER_CERTIFICATE, usages=("server",)),)
     ),
+    "members-kept": lambda: facts(release="3.5.1", upgrade_to="3.6", history=History(members=(RaftMember(MemberId(9), ()),))),
+    "slow-disk": lambda: facts(vitals=vital_signs.recorded("follower syncs in 0.3 s")),
+    "heavy-requests": lambda: facts(vitals=vital_signs.recorded("large lists")),
+    "slow-network": lambda: facts(vitals=vital_signs.watched(answers=(0.001,) * 9, reads=(0.6,) * 9)),
+    "process-starved": lambda: facts(vitals=vital_signs.watched(answers=(0.001, 2.4, 0.001, 2.5), reads=(0.002,) * 4)),
+    "etcd-crashes": lambda: facts(vitals=vital_signs.logged(*vital_signs.lives(4))),
+    "recent-stall": lambda: facts(vitals=vital_signs.logged(*vital_signs.lives(2))),
+    "etcd-unstable": lambda: facts(vitals=vital_signs.gained(*[{"elections": 6}] * 3)),
     "etcd-last-error": lambda: says('{"level":"fatal","msg":"a new reason","error":"nobody knows it"}'),
 }  # fmt: skip
 

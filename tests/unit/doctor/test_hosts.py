@@ -125,7 +125,7 @@ def test_messages_of_kubernetes_in_the_log_of_k3s_are_not_of_etcd(tmp_path: Path
         "E1224 18:30:07.123456    9 kubelet.go:1] unlinkat /var/lib/kubelet/pods/1/volumes/2: device or resource busy"
     )
     k3s = replace(INSTALLATION, kind=InstallationKind.K3S, manifest=None, unit="k3s.service")
-    assert read_log(Mock(path=LocalHost(tmp_path).path, journal=lambda unit: (line,)), k3s) is None
+    assert read_log(Mock(path=LocalHost(tmp_path).path, journal=lambda unit, lines: (line,)), k3s) is None
 
 
 def test_a_container_whose_port_is_taken_keeps_its_data(tmp_path: Path) -> None:

@@ -30,7 +30,7 @@ from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.repairs.executor import Executor, Plan, RepairResult
 from backstay.doctor.repairs.steps import Machine
 from backstay.doctor.rule import Check
-from backstay.doctor.subjects import releases
+from backstay.doctor.subjects import releases, stalls
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.host import LocalHost
@@ -125,6 +125,8 @@ def command(
 
     The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
 
+    If etcd serves but is slow, it reads the metrics and the last hour of the log, and names the member and the cause.
+
     --fix saves what it will change, and makes the repair. Where possible, it then compares etcd's keys with those from before. If
     etcd is then in a worse state, --fix undoes the repair. Without --cause, `--fix --yes` makes only two repairs: freeing space
     after the alarm NOSPACE, and correcting the permissions of etcd's data and private keys. With --hosts, it repairs all hosts in
@@ -164,6 +166,7 @@ def command(
                 probe=probe,
                 upgrade_to=before_upgrade,
                 seen=survivors,
+                takes_vitals=stalls.stalls in checks,
             )
 
         facts = gather(find, host, call.clock, progress)

@@ -12,11 +12,13 @@ from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.options.hosts import administrator_of, connected_hosts, refuse_other_options
 from backstay.cli.options.shared import ask_password
-from backstay.cli.output.diagnosis import labelled, report_no_repair
+from backstay.cli.output.diagnosis import background_data, background_lines, labelled, report_no_repair, warning_text
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.tables import columns, printable
-from backstay.doctor.diagnosis import NONE
+from backstay.doctor.diagnosis import NONE, main_warning
+from backstay.doctor.priority import PRECAUTIONS
 from backstay.doctor.rule import Check
+from backstay.doctor.subjects import stalls
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
 from backstay.remote.diagnosis import ClusterDiagnosis, HostDiagnosis, diagnose_cluster
@@ -82,6 +84,7 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[Ho
         "sentence": diagnosis.sentence,
         "decision": diagnosis.decision or None,
         "next_command": str(diagnosis.next_command),
+        **background_data(diagnosis.background),
         "hosts": [_row_plain(row) for row in diagnosis.hosts],
         "repairs": [asdict(repair) for repair in repairs],
     }
@@ -95,7 +98,7 @@ def _row_plain(row: HostDiagnosis) -> dict[str, object]:
     fields = {
         name: value
         for name, value in asdict(row).items()
-        if name not in ("next_command_by_ssh", "needs_other_hosts", "seen")
+        if name not in ("next_command_by_ssh", "needs_other_hosts", "seen", "vitals", "fine")
     }
     return {**fields, "severity": row.severity.name.lower(), "findings": findings_plain(row.findings)}
 
@@ -110,6 +113,8 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
     answer = [
         *(line for text in done for line in labelled("DONE", text, 3)),
         *labelled(label, diagnosis.sentence, 6),
+        *labelled("WARN", _main_warning(diagnosis), 4),
+        *background_lines(diagnosis.background),
         *labelled("TO DO", diagnosis.decision, 6),
         *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 3),
     ]
@@ -121,4 +126,13 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
 def _problem(row: HostDiagnosis) -> str:
     if row.cause != NONE:
         return row.cause
-    return next((finding.code for finding in row.findings if finding.severity is not Severity.NOTE), NONE)
+    left_out = {*PRECAUTIONS, *(kind.code for kind in stalls.KINDS.values())}  # a stall of this host would be its cause
+    warning = main_warning(finding for finding in row.findings if finding.code not in left_out)
+    return warning.code if warning is not None else NONE
+
+
+def _main_warning(diagnosis: ClusterDiagnosis) -> str:
+    warning = main_warning(finding for row in diagnosis.hosts for finding in row.findings)
+    if warning is None or diagnosis.cause != NONE:
+        return ""
+    return f"{', '.join(row.host for row in diagnosis.hosts if warning in row.findings)}: {warning_text(warning)}"

@@ -9,12 +9,13 @@ from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import from_here, paragraph, width, wrapped
 from backstay.cli.output.tables import printable
-from backstay.doctor.diagnosis import NONE, Diagnosis
+from backstay.doctor.diagnosis import NONE, UNKNOWN, Diagnosis, main_warning
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.executor import Outcome
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
-from backstay.errors.findings import Severity
+from backstay.doctor.subjects.stalls import RECENT_STALL, Background
+from backstay.errors.findings import Finding, Severity, catalogue
 from backstay.errors.suggest import fragment
 from backstay.text.plural import counted
 
@@ -29,13 +30,18 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     """The answer in at most `MOST_LINES`. The last line is the bare command, which is never broken."""
     command = diagnosis.next_command.with_note("")
     task = "; ".join(filter(None, (diagnosis.decision, diagnosis.next_command.note, prevention)))
+    warning = main_warning(diagnosis.findings) if diagnosis.cause == NONE else None
     answer = [
         *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
         *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),
         *labelled(
-            "PROOF", diagnosis.proof.sentence if diagnosis.proof is not None else "", 4 if outcome is None else 3
+            "SEEN" if diagnosis.cause == UNKNOWN else "PROOF",
+            diagnosis.proof.sentence if diagnosis.proof is not None else "",
+            4 if outcome is None else 3,
         ),
-        *labelled("ALSO", "" if verbose else _other_findings(diagnosis), 2),
+        *labelled("WARN", warning_text(warning) if warning is not None else "", 4),
+        *background_lines(diagnosis.background),
+        *labelled("ALSO", "" if verbose else _other_findings(diagnosis, diagnosis.proof or warning), 2),
         *labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
     ]
     answer += labelled("TO DO" if diagnosis.decision else "NOTE", task, max(4, MOST_LINES - 1 - len(answer)))
@@ -43,6 +49,31 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
     details = (places, findings_table(diagnosis.findings)) if verbose else ()
     return "\n\n".join(filter(None, (*details, "\n".join(answer))))
+
+
+def warning_text(warning: Finding) -> str:
+    """What a warning means, with its evidence."""
+    kind = catalogue().get(warning.code)
+    return f"{kind.meaning.partition('. ')[0].rstrip('.')} ({warning.sentence})" if kind else warning.sentence
+
+
+def background_lines(background: Background) -> Iterator[str]:
+    """What has happened before, what is sound, what the log complains about, and what could not be read."""
+    yield from labelled("PAST", "; ".join(background.recent), 3)
+    yield from labelled("FINE", ", ".join(background.fine), 1)
+    yield from labelled("LOG", background.log, 2)
+    if background.unread:
+        yield from labelled("NOTE", f"doctor could not read {', nor '.join(background.unread)}", 2)
+
+
+def background_data(background: Background) -> dict[str, Plain]:
+    """The same for JSON and YAML."""
+    return {
+        "recent": list(background.recent),
+        "fine": list(background.fine),
+        "log": background.log or None,
+        "unread": list(background.unread),
+    }
 
 
 def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
@@ -85,6 +116,7 @@ def as_data(
         "repair": {"title": repair.title, "steps": _steps(repair), "diff": repair.diff} if repair is not None else None,
         "explains": list(diagnosis.explains),
         "unknown": [{"what": unknown.what, "why": unknown.why} for unknown in diagnosis.unknowns],
+        **background_data(diagnosis.background),
         "installation": str(facts.installation) if facts.installation is not None else None,
         "data_dir": str(facts.data_dir) if facts.data_dir is not None else None,
         "looked_at": list(facts.looked_at),
@@ -110,12 +142,12 @@ def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
         yield f"{f'{label}:' if number == 0 else '':<{len(_INDENT)}}{line}"
 
 
-def _other_findings(diagnosis: Diagnosis) -> str:
+def _other_findings(diagnosis: Diagnosis, shown: Finding | None) -> str:
     """The codes of the errors and warnings that the cause does not explain, and a count of the rest."""
     others = [
         finding
         for finding in diagnosis.findings
-        if diagnosis.proof is None or finding.sentence != diagnosis.proof.sentence
+        if finding.code != RECENT_STALL.code and (shown is None or finding.sentence != shown.sentence)
     ]
     unrelated = [finding for finding in others if finding.code not in diagnosis.explains]
     codes = list(dict.fromkeys(finding.code for finding in unrelated if finding.severity is not Severity.NOTE))

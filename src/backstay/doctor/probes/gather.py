@@ -12,8 +12,9 @@ from typing import Any, NamedTuple, TypeAlias
 
 from backstay.backups.restore import backup_files
 from backstay.doctor.facts import Facts, History, LiveFacts, StoredFacts
-from backstay.doctor.probes import backups, disks, log_files, machine, members, peer_ports, store
+from backstay.doctor.probes import backups, disks, log_files, machine, members, peer_ports, store, vitals
 from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.vitals.history import Sample
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, suggest
 from backstay.errors.unknown import Unknown, known
@@ -26,7 +27,7 @@ from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import EtcdHost
 from backstay.host.images import check_images
 from backstay.host.member.find import read_log
-from backstay.host.probe import Probe
+from backstay.host.probe import PROGRAM_SECONDS, Probe
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap import survivors
 from backstay.recover.bootstrap.survivors import Survivor
@@ -73,6 +74,8 @@ class Search:
     probe: bool = False
     upgrade_to: str = ""
     seen: tuple[Survivor, ...] = ()
+    takes_vitals: bool = False
+    samples: tuple[Sample, ...] = ()
 
 
 def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progress) -> Facts:
@@ -92,6 +95,7 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
         last_backups=search.last_backups,
         remembered_members=search.remembered_members,
         former_members=search.former_members,
+        samples=search.samples,
     )
     if search.discovery is None:
         patient = probes if facts.silent_mounts else Probes(math.inf)
@@ -148,6 +152,9 @@ def _of_host(
         "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
     }
     facts = replace(installed, live=_live(installed, probes, clock))
+    signs = Probes(math.inf).start(  # it has deadlines of its own
+        "the vital signs", lambda: vitals.take_vitals(facts, host, clock) if search.takes_vitals else ()
+    )
 
     progress.begin("looking at the host and the data", None)
     running["hashes"] = probes.start("the members' hashes", lambda: members.hashes(facts, clock), _HASHES)
@@ -178,8 +185,9 @@ def _of_host(
     if last.api_server is not None:
         status = ready.result()
         last = replace(last, api_server=replace(last.api_server, ready=None if isinstance(status, Unknown) else status))
+    last = replace(last, vitals=known(signs.result_or_error()))
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
-    return probes.start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
+    return Probes(PROGRAM_SECONDS).start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
 
 
 def _verify_command(directories: Sequence[Path]) -> Command:
@@ -215,7 +223,7 @@ def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
 
 
 def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, progress: Progress) -> _Running:
-    """While etcd serves, its data and its logs are traces that can prove nothing, so only the names of its files are read."""
+    """While etcd serves, its data and its old errors justify no recovery, so only the names of its files are read."""
     etcd, data_dir, is_down = facts.installation, facts.data_dir, not facts.serves
     if etcd is None or etcd.data_dir is None or data_dir is None or facts.unreadable:
         return {}

@@ -32,7 +32,6 @@ from backstay.host.discovery.pod_manifest import mapping_of, read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
 from backstay.host.member.find import Members
 from backstay.host.member.kubelet import expired_certificate
-from backstay.host.member.processes import runs_program
 from backstay.host.service_commands import manager_of
 from backstay.host.silent_mounts import is_below
 from backstay.recover import journal
@@ -96,7 +95,7 @@ def with_processes(facts: Facts, host: Host) -> Facts:
     if etcd is not None and etcd.data_dir is not None:
         lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db")
         member = Members(host).of_installation(etcd)
-        etcds = (process for process in processes if runs_program(process, "etcd") and process.pid != etcd.process)
+        etcds = (process for process in processes if process.runs("etcd") and process.pid != etcd.process)
         strangers = {process.pid for process in etcds if member.owns(process) is False}
         removed = None if facts.is_data_unmounted else member.removed_file()
     ports = {port_of(etcd.endpoint)} if etcd is not None else set()
@@ -206,7 +205,7 @@ def started_by_hand(host: Host) -> list[Installation]:
     files, found = HostFiles(host.root), []
     for process in host.processes():
         root, log = host.path(f"/proc/{process.pid}/root"), host.path(f"/proc/{process.pid}/fd/2")
-        if process.name == "etcd" and not process.is_workload:
+        if process.name == "etcd" and process.runs("etcd"):
             with contextlib.suppress(OSError, ValueError):
                 if not os.path.lexists(root) or root.samefile(host.root):
                     output = log.resolve() if log.is_file() else None

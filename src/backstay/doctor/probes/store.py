@@ -138,7 +138,10 @@ def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
         return found._replace(unread=f"the database cannot be read: {problem}")
     learners = tuple(member.name or hex_id(member.id) for member in contents.members if member.is_learner)
     return found._replace(
-        storage_version=contents.storage_version, cluster_version=contents.cluster_version, learners=learners
+        storage_version=contents.storage_version,
+        cluster_version=contents.cluster_version,
+        learners=learners,
+        members=tuple(contents.members),
     )
 
 

@@ -14,6 +14,7 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.signatures import SERVER_REFUSES, Signature
 from backstay.doctor.subjects import disk, kubelet, members, process, quorum, tls
+from backstay.doctor.vitals.log_events import PHRASES, EventKind
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.host.images import ImageState
 from backstay.host.journald import KLOG
@@ -65,7 +66,7 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
     if (reason := _newest_reason(log, facts)) is not None:
         yield reason
         return
-    slow = [line for line in log.lines[-_NEWEST:] if "slow fdatasync" in line]
+    slow = [line for line in log.lines[-_NEWEST:] if signatures.says(PHRASES[EventKind.SLOW_SYNC], line)]
     if len(slow) >= FEWEST_REPEATS and facts.etcd_processes and all(peer.listens for peer in facts.peers):
         yield disk.SYNC_CRITICAL.at(log.place, f"{len(slow)} slow writes, the last one: {slow[-1][:LONGEST]}")
     is_trying = facts.etcd_processes or (log.killed and not all(peer.listens for peer in facts.peers))

@@ -171,7 +171,8 @@ MEMBER_DOUBLED = declare(
     "replaced; an upgrade to etcd 3.6 can also bring back a removed member. If one of the two does not run, the cluster "
     "tolerates fewer failures, and new members may not be able to join.",
     "`sudo backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; if it shows only one of the "
-    "two, remove the other from the cluster; if it shows both, give one of them another --name",
+    "two, save a snapshot, and remove the other at a quiet time (etcd 3.6 may crash once when you do); if it shows both, give "
+    "one of them another --name",
 )
 MEMBER_LIST_DAMAGED = declare(
     "member-list-damaged",
@@ -298,11 +299,13 @@ def peers(facts: Facts) -> Iterator[Finding]:
 def member_list(facts: Facts) -> Iterator[Finding]:
     """Compare the members with each other, and with --initial-cluster."""
     members = facts.live.members if facts.live is not None else ()
+    answering = {status.header.member_id for _, status in facts.live.statuses} if facts.live is not None else set()
     for one, other in combinations(members, 2):
         if same := sorted(({one.name, *one.peer_urls} & {other.name, *other.peer_urls}) - {""}):
-            yield MEMBER_DOUBLED.at(
-                "the cluster", f"the members {hex_id(one.member_id)} and {hex_id(other.member_id)} both have {same[0]}"
-            )
+            evidence = f"the members {hex_id(one.member_id)} and {hex_id(other.member_id)} both have {same[0]}"
+            if len(running := answering & {one.member_id, other.member_id}) == 1:
+                evidence += f", and only {hex_id(running.pop())} answers"
+            yield MEMBER_DOUBLED.at("the cluster", evidence)
     for learner in _unstarted_learners(facts):
         yield LEARNER_NOT_STARTED.at(
             f"member {hex_id(learner.member_id)}", f"added for {', '.join(learner.peer_urls)}, but never started"

@@ -334,5 +334,14 @@ def diverged(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster -w table"))
 
 
-slow = manual("deadline-exceeded", MEMBER_SLOW, look=lambda facts: suggest(READ_ONLY, "top -b -n 1 | head -15"))
+@rule(
+    "deadline-exceeded",
+    MEMBER_SLOW,
+    summary=lambda facts: "etcd has a leader and a majority, but does not answer a read in time. The reason is unknown",
+)
+def slow(facts: Facts, proof: Finding) -> Advice:
+    """The vital signs have not shown why."""
+    return Decision(proof.remedy, suggest(READ_ONLY, "top -b -n 1 | head -15"))
+
+
 moved = manual("quorum-lost", MEMBERS_MOVED, look=lambda facts: suggest(OWN, "sudo backstay recover --look"))

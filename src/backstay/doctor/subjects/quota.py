@@ -135,6 +135,11 @@ def large_keys(facts: Facts) -> Iterator[Finding]:
         yield KEY_LARGE.at(large.key, f"{size_text(large.size)} in {large.found_in}{nearly}")
 
 
+def is_known(facts: Facts) -> bool:
+    """Whether the size and the quota of a database were read."""
+    return any(limit for _, _, _, limit in _sizes(facts))
+
+
 def free_space(facts: Facts) -> Repair | None:
     """The steps of `backstay defragment --compact`; None unless all members answer."""
     live = facts.live
@@ -185,12 +190,13 @@ def _who_should_compact(facts: Facts) -> str:
 def _sizes(facts: Facts) -> Iterator[tuple[str, int, int, int | None]]:
     """The subject, the size of the database, the bytes in use, and the quota of every member that is known."""
     limit = quota_in(facts.flags) if facts.installation is not None else None
+    measured = {member.id: member.reading.quota_bytes for member in facts.vitals if member.reading is not None}
     for health, status in facts.live.statuses if facts.live is not None else ():
         yield (
             f"member {health.endpoint}",
             status.database_size_bytes,
             status.database_in_use_bytes,
-            status.quota_bytes or limit,
+            status.quota_bytes or measured.get(hex_id(status.header.member_id)) or limit,
         )
     if isinstance(stored := facts.stored, StoredFacts) and (found := stored.inspection) is not None:
         yield f"database {stored.path}", found.data_size, found.reachable_pages * found.page_size, limit

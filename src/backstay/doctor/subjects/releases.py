@@ -15,6 +15,7 @@ from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.doctor.subjects.settings import FLAG_UNKNOWN
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
 from backstay.errors.unknown import Unknown
+from backstay.text.values import hex_id
 
 Version = tuple[int, int, int]
 
@@ -102,6 +103,13 @@ LEARNERS_KEPT = declare(
     "etcd 3.6 and 3.7 do not start, because the data still lists several voting members as learners (`too many learner "
     "members`).",
     "start every member once with etcd 3.5.24 or a later 3.5 release, which corrects the list; then upgrade again",
+)
+MEMBERS_KEPT = declare(
+    "members-kept",
+    Severity.ERROR,
+    "The database has an outdated list of members, often from a restore with etcdctl 3.4. etcd 3.5 ignores that list, but 3.6 "
+    "uses it: former members return, and the cluster refuses changes of its members.",
+    "before the upgrade, run every member once with etcd 3.5.26 or a later 3.5 release, which corrects the list",
 )
 MINOR_SKIPPED = declare(
     "minor-skipped",
@@ -232,6 +240,20 @@ def upgrade(facts: Facts) -> Iterator[Finding]:
             )
     for found in () if isinstance(history, Unknown) else _refused_by(wanted, history, str(facts.data_dir)):
         yield replace(found, remedy=_WHILE_ETCD_RUNS[found.code])
+    if isinstance(history, History) and (present or OLDEST_SUPPORTED) < (3, 6) <= wanted:
+        yield from _outdated_members(history, facts)
+
+
+def _outdated_members(history: History, facts: Facts) -> Iterator[Finding]:
+    """Compare the list in the database with that of the running etcd. If none runs, only a doubled address shows the fault."""
+    stored = {member.id for member in history.members}
+    running = {member.member_id for member in facts.live.members} if facts.live is not None else set()
+    urls = [url for member in history.members for url in set(member.peer_urls)]
+    if running and (former := stored - running):
+        evidence = f"the database lists {', '.join(sorted(map(hex_id, former)))}, and the running cluster does not"
+        yield MEMBERS_KEPT.at(str(facts.data_dir), evidence)
+    elif doubled := [url for url in urls if urls.count(url) > 1]:
+        yield MEMBERS_KEPT.at(str(facts.data_dir), f"the database lists two members at {doubled[0]}")
 
 
 def _not_checked(subject: str, why: str, remedy: str = "") -> Finding:

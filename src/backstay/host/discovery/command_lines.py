@@ -11,6 +11,8 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 
+from backstay.host.interface import PROXY_COMMANDS
+
 _QUOTE = "[\"']"
 _VARIABLE = re.compile(r"\$\{(\w+)(?::?-([^}]*))?\}|\$\((\w+)\)|\$(\w+)")
 _REDIRECTION = re.compile(r"(?<=\s)(?:\d|&)?(?:>>?|<)(?:&\d|\s*([^\s;&|]+))")
@@ -27,13 +29,14 @@ def split_words(text: str) -> list[str]:
 def arguments_of(program: str, words: Sequence[str]) -> list[str] | None:
     """The arguments of `program` in a command line or in a shell script inside it; None if neither runs the program.
 
-    `backstay serve` takes etcd's flags and keeps etcd's directory, so it counts as the program `etcd`.
+    `backstay serve` takes etcd's flags and keeps etcd's directory, so it counts as the program `etcd`. etcd's proxies do not.
     """
     if program == "etcd" and (served := serve_arguments(words)) is not None:
         return served
     for index, word in enumerate(words):
         if posixpath.basename(word) == program and " " not in word and not _is_value(words, index):
-            return list(words[index + 1 :])
+            arguments = list(words[index + 1 :])
+            return None if arguments and arguments[0] in PROXY_COMMANDS else arguments
     for word in words:
         if (found := _in_script(program, word)) is not None:
             return found

@@ -72,7 +72,7 @@ class ContainerMember(HostMember):
             return True
         return unknown_owner(process, f"it may run in the container {self.name}")
 
-    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+    def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
         return iter(())  # discovery has found docker's file
 
     def _installation(self) -> Installation | None:

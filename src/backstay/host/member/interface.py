@@ -26,8 +26,9 @@ from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.host import Host, Process
 from backstay.host.control_plane import ETCD, is_locked
 from backstay.host.discovery import Installation
+from backstay.host.interface import LOG_LINES
 from backstay.host.member.data_dir_swap import DirectoryExchange, put_in_place
-from backstay.host.member.processes import RemovedFile, has_data_directory, removed_file, runs_program
+from backstay.host.member.processes import RemovedFile, has_data_directory, removed_file
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, wait_until
 
@@ -35,9 +36,8 @@ _log = logging.getLogger(__name__)
 
 UNLOCK_SECONDS = 30.0
 """A killed program may lock its files for this long while it waits for a slow disk, even if no list of processes shows it."""
-LOG_BYTES = 1 << 20
-LOG_LINES = 2000
 
+_LINE_BYTES = 512
 _LOG_STREAMS = ("", "default", "stderr", "stdout", "systemd/journal")
 
 
@@ -54,6 +54,8 @@ class LogTail(NamedTuple):
     place: str
     lines: Sequence[str]
     modified: datetime | None = None
+    restarts: int = 0
+    """How often the supervisor has started etcd again, if the log shows that."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,7 +75,7 @@ class HostMember(ABC):
 
     def owns(self, process: Process) -> Maybe[bool]:
         """Whether `process` is this member's: it belongs to the member's pod or unit, or has the member's data directory."""
-        if not runs_program(process, self.program):
+        if not process.runs(self.program):
             return False
         is_supervised = self._supervises(process)
         if is_supervised is True or self.program != ETCD:
@@ -107,14 +109,14 @@ class HostMember(ABC):
         """The client certificate with which to ask this API server whether it is ready; None to ask without one."""
         return None
 
-    def read_log(self, etcd: Installation) -> LogTail | None:
+    def read_log(self, etcd: Installation, lines: int = LOG_LINES) -> LogTail | None:
         """The end of etcd's log, from a file that its settings name, or else from its supervisor. None if there is none."""
         outputs = [output.strip() for output in etcd.flags.get("log-outputs", "").split(",")]
         paths = [self.host.path(output) for output in outputs if output not in _LOG_STREAMS]
         for path in (*paths, etcd.output):
-            if path is not None and (tail := read_tail(path)).lines:
+            if path is not None and (tail := read_tail(path, lines)).lines:
                 return tail
-        return next((tail for tail in self._supervisor_logs(etcd) if tail.lines), None)
+        return next((tail for tail in self._supervisor_logs(etcd, lines) if tail.lines), None)
 
     @abstractmethod
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
@@ -223,7 +225,7 @@ class HostMember(ABC):
         """Whether `process`, which runs this member's program, belongs to the member's pod or unit."""
 
     @abstractmethod
-    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+    def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
         """The places where the supervisor may keep etcd's output, the best one first."""
 
     def _force_stop(self, *, kill: bool) -> None:
@@ -241,12 +243,12 @@ def obstacle_of(unknown: Unknown) -> Obstacle:
     )
 
 
-def read_tail(path: Path) -> LogTail:
+def read_tail(path: Path, most_lines: int) -> LogTail:
     """The end of a log file; no lines if it cannot be read."""
     try:
         with path.open("rb") as file:
-            file.seek(max(0, path.stat().st_size - LOG_BYTES))
-            lines = file.read(LOG_BYTES).decode(errors="replace").splitlines()[-LOG_LINES:]
+            file.seek(max(0, path.stat().st_size - most_lines * _LINE_BYTES))
+            lines = file.read(most_lines * _LINE_BYTES).decode(errors="replace").splitlines()[-most_lines:]
             return LogTail(str(path), lines, datetime.fromtimestamp(os.fstat(file.fileno()).st_mtime, UTC))
     except OSError:
         return LogTail(str(path), ())

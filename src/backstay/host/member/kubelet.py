@@ -19,7 +19,6 @@ from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import HostFiles
 from backstay.host.images import ImageState
 from backstay.host.member.interface import Obstacle
-from backstay.host.member.processes import runs_program
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import wait_until
 from backstay.text.values import size_text
@@ -102,7 +101,7 @@ class Kubelet:
 
     def _settled_state(self, units: UnitControl) -> Maybe[UnitState]:
         wait_until(lambda: units.state(KUBELET) is not UnitState.CHANGING, self._clock, timeout=ACTIVATING_SECONDS)
-        ages = [process.started_seconds_ago for process in self._host.processes() if runs_program(process, "kubelet")]
+        ages = [process.started_seconds_ago for process in self._host.processes() if process.runs("kubelet")]
         age = min((age for age in ages if age is not None), default=STARTUP_SECONDS)
         wait_until(
             lambda: units.state(KUBELET) is not UnitState.ACTIVE,

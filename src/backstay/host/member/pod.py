@@ -72,7 +72,7 @@ class PodMember(HostMember):
     def _supervises(self, process: Process) -> Maybe[bool]:
         return False
 
-    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+    def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
         return iter(())
 
     def _why_not_stopped(self) -> Obstacle:

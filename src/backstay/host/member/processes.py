@@ -36,11 +36,6 @@ class RemovedFile:
     link: Path
 
 
-def runs_program(process: Process, program: str) -> bool:
-    """Whether `process` runs `program` for this host, and not in a user's pod or in a lab."""
-    return not process.is_workload and program in (process.name, posixpath.basename(process.arguments[0]))
-
-
 def unknown_owner(process: Process, why: str) -> Unknown:
     """The answer for a process that may or may not be the member's."""
     return Unknown(

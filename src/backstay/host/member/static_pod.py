@@ -23,9 +23,10 @@ from backstay.host.control_plane import ETCD
 from backstay.host.discovery import FilesOfStoppedHost, HostFiles, Installation, InstallationKind, discover
 from backstay.host.discovery.kubelet import manifests_in, static_pods
 from backstay.host.images import check_images
+from backstay.host.interface import LOG_LINES
 from backstay.host.member.interface import HostMember, LogTail, Obstacle, read_tail
 from backstay.host.member.kubelet import Kubelet, runtime_obstacles
-from backstay.host.member.processes import runs_program, unknown_owner
+from backstay.host.member.processes import unknown_owner
 from backstay.host.start_limits import is_without_probes, without_probes
 from backstay.runtime.wait import wait_until
 
@@ -38,6 +39,7 @@ REPLACE_SECONDS = 90.0
 
 POD_LOGS = "/var/log/pods"
 """It has a directory NAMESPACE_NAME-NODE_UID for each pod, and below that a file for each start of a container."""
+_MOST_LOGS = 5
 ETCD_LOGS = {
     InstallationKind.OPENSHIFT: "openshift-etcd_etcd-*/etcd/*.log",
     InstallationKind.STATIC_POD: "*_*etcd-*/etcd/*.log",
@@ -147,7 +149,7 @@ class StaticPodMember(HostMember):
         ):
             return False
         # This kubelet gives its pods no control groups. Only etcd can prove itself in another way: by its data.
-        namesakes = [other for other in self.host.processes() if runs_program(other, self.program)]
+        namesakes = [other for other in self.host.processes() if other.runs(self.program)]
         if self.program != ETCD and len(namesakes) == 1:
             return True
         return unknown_owner(process, "its control group names no pod")
@@ -162,11 +164,13 @@ class StaticPodMember(HostMember):
             return name.startswith(f"{self.program}-")  # its manifest is gone, or cannot be read
         return max(matching, key=len) in own
 
-    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
-        """An etcd that has just restarted has written little, so the log before its own counts too."""
-        paths = sorted(self.host.path(POD_LOGS).glob(ETCD_LOGS[etcd.kind]), key=_modified)[-2:]
-        if tails := [read_tail(path) for path in paths]:
-            yield tails[-1]._replace(lines=[line for tail in tails for line in tail.lines])
+    def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
+        """An etcd that has just restarted has written little, so earlier logs count too. Their names count the restarts."""
+        paths = sorted(self.host.path(POD_LOGS).glob(ETCD_LOGS[etcd.kind]), key=_modified)
+        starts = 2 if lines <= LOG_LINES else _MOST_LOGS
+        if tails := [read_tail(path, lines) for path in paths[-starts:]]:
+            restarts = int(paths[-1].stem) if paths[-1].stem.isdecimal() else 0
+            yield tails[-1]._replace(lines=[line for tail in tails for line in tail.lines], restarts=restarts)
 
     def _force_stop(self, *, kill: bool) -> None:
         if self.host.containers is not None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -32,6 +33,7 @@ _HOLDS = """\
 AssertPathExists=!/
 """
 _BACKGROUND_START_SECONDS = 10.0
+_RESTARTS = re.compile(r"restart counter is at (\d+)")
 _USUAL_LOGS = {InstallationKind.K3S: "/var/log/k3s.log", InstallationKind.SYSTEMD: "/var/log/etcd.log"}
 
 
@@ -131,11 +133,13 @@ class UnitMember(HostMember):
             return False
         return unknown_owner(process, f"it runs outside {self.unit}, which may have started it in a container")
 
-    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+    def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
         command = suggest(READ_ONLY, "journalctl -u {}", self.unit.removesuffix(".service"))
-        yield LogTail(command, list(filter(self._is_from_etcd, self.host.journal(self.unit))))
+        journal = self.host.journal(self.unit, lines)
+        restarts = next((int(found[1]) for line in reversed(journal) if (found := _RESTARTS.search(line))), 0)
+        yield LogTail(command, list(filter(self._is_from_etcd, journal)), restarts=restarts)
         if file := _USUAL_LOGS.get(etcd.kind):
-            tail = read_tail(self.host.path(file))
+            tail = read_tail(self.host.path(file), lines)
             yield LogTail(file, list(filter(self._is_from_etcd, tail.lines)), tail.modified)
 
     def _is_from_etcd(self, line: str) -> bool:

@@ -37,7 +37,7 @@ class UnmanagedMember(HostMember):
     def _supervises(self, process: Process) -> Maybe[bool]:
         return unknown_owner(process, _WHY)
 
-    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+    def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
         return iter(())
 
 

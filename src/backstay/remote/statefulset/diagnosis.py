@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from backstay.doctor.diagnosis import NONE
-from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, tls
+from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, stalls, tls
+from backstay.doctor.vitals.ailments import Ailment, Cause
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import OWN, READ_ONLY, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, Command, suggest
 from backstay.kube.safe_access import mapping, text
 from backstay.remote.diagnosis import (
     SERVES,
@@ -18,11 +20,13 @@ from backstay.remote.diagnosis import (
     conclude,
     examine_all,
     rank_of,
+    with_stalls,
 )
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.statefulset.connection import Volumes
+from backstay.remote.statefulset.pod_log import read_pod_log
 from backstay.verdict.state import FIRST_REVISION
 
 CHECKS = (
@@ -36,7 +40,7 @@ CHECKS = (
         tls.certificates,
     ),
     *(quorum.members, members.member_list, members.clusters, members.own_member, quorum.hashes, quota.large_keys),
-    *(releases.releases, installation.probes),
+    *(stalls.stalls, releases.releases, installation.probes),
 )
 """The other checks concern a machine."""
 
@@ -57,7 +61,7 @@ _TASKS = {
 def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) -> ClusterDiagnosis:
     """One answer for all pods."""
     names = tuple(check.name for check in CHECKS if check.name in checks)
-    found = _examine_pods(volumes, names, login)
+    found = [_with_log(row, volumes) for row in _examine_pods(volumes, names, login)]
     rows = tuple(_for_pod(with_removal(row, found), volumes) for row in found)
     diagnosis = conclude(rows, volumes.target.option, unfinished_work(last_progress(volumes.hosts).values()))
     if diagnosis.cause == NONE and volumes.cronjob and all(row.revision == FIRST_REVISION for row in rows):
@@ -68,7 +72,7 @@ def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) 
             next_command=suggest(OWN, "backstay recover {}", volumes.target.option),
             severity=Severity.WARNING,
         )
-    return diagnosis
+    return with_stalls(diagnosis, partial(_look_at_pod, volumes))
 
 
 def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagnosis:
@@ -98,6 +102,29 @@ def _examine(hosts: Hosts, pod: str, checks: tuple[str, ...], login: Login) -> H
     connected = {name: host for name, host in hosts.connected.items() if name == pod}
     (row,) = examine_all(replace(hosts, names=(pod,), connected=connected), checks, login)
     return row
+
+
+def _with_log(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
+    """A Job cannot read the log of etcd's pod."""
+    vitals = (
+        replace(member, log=read_pod_log(volumes.statefulset, row.host, member.now)) if member.is_local else member
+        for member in row.vitals
+    )
+    return replace(row, vitals=tuple(vitals))
+
+
+def _look_at_pod(volumes: Volumes, row: HostDiagnosis, ailment: Ailment) -> str:
+    """The description has the limits, the node and the claim of a pod."""
+    if ailment.cause in (Cause.REQUESTS, Cause.UNKNOWN):
+        return _show_log(row.host, volumes)
+    namespace, where = volumes.statefulset.namespace, volumes.target.cluster_options
+    return suggest(READ_ONLY, "kubectl -n {} describe pod {}{}", namespace, row.host, where)
+
+
+def _show_log(pod: str, volumes: Volumes) -> Command:
+    statefulset, where = volumes.statefulset, volumes.target.cluster_options
+    container = statefulset.container["name"]
+    return suggest(READ_ONLY, "kubectl -n {} logs {} -c {} --tail 50{}", statefulset.namespace, pod, container, where)
 
 
 def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
@@ -138,10 +165,7 @@ def _with_look(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
     pod = next((name for name, status in statuses.items() if "running" not in mapping(status, "state")), row.host)
     states = [*mapping(statuses[pod], "state").items(), *mapping(statuses[pod], "lastState").items()]
     if any(kind != "waiting" for kind, _ in states):
-        container = statefulset.container["name"]
-        look = suggest(
-            READ_ONLY, "kubectl -n {} logs {} -c {} --tail 50{}", statefulset.namespace, pod, container, where
-        )
+        look = _show_log(pod, volumes)
     else:
         look = suggest(READ_ONLY, "kubectl -n {} get events{}", statefulset.namespace, where)
     reasons = ", ".join(filter(None, (text(state, "reason") for _, state in states)))

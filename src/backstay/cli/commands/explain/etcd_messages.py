@@ -12,7 +12,9 @@ from typing import NamedTuple
 from backstay.doctor import signatures
 from backstay.doctor.priority import RULES
 from backstay.doctor.signatures import Signature
+from backstay.doctor.subjects import stalls
 from backstay.doctor.subjects.disk import CLOSED_TO_ETCD
+from backstay.doctor.vitals.log_events import PHRASES, EventKind, heavy_key
 
 
 class Message(NamedTuple):
@@ -129,22 +131,36 @@ MESSAGES: tuple[Message, ...] = (
         "database-damaged",
     ),
     Message(
-        (
-            "apply request took too long",
-            "slow fdatasync",
-            "failed to send out heartbeat",
-            "wal: sync duration",
-            "server is likely overloaded",
-        ),
-        "The disk of etcd is too slow, which causes elections and slow answers.",
-        "backstay doctor --probe",
-        "give etcd a separate disk",
+        PHRASES[EventKind.SLOW_SYNC],
+        stalls.SLOW_DISK.meaning,
+        "sudo backstay doctor",
+        stalls.SLOW_DISK.remedy,
         "slow-disk",
+    ),
+    Message(
+        (*PHRASES[EventKind.LATE_HEARTBEAT], "server is likely overloaded"),
+        "The leader was held up: by its disk, or because its process was paused or got no processor.",
+        "sudo backstay doctor",
+        "if it happens often, remove the cause that doctor names",
+        "unknown",
+    ),
+    Message(
+        (*PHRASES[EventKind.SLOW_REQUEST], "waiting for ReadIndex response", "timed out waiting for read index"),
+        "A request had to wait: for a disk, a processor, the network, or heavy requests. This message does not say which.",
+        "sudo backstay doctor",
+        "if it happens often, remove the cause that doctor names",
+        "unknown",
+    ),
+    Message(
+        (*PHRASES[EventKind.ELECTION], "leader changed"),
+        "The cluster has a new leader. That is normal after a restart; otherwise the old leader has stalled or was cut off.",
+        "sudo backstay doctor",
+        "if it happens often, remove the cause that doctor names",
+        "unknown",
     ),
     Message(
         (
             "no leader",
-            "leader changed",
             "lost leader",
             "previous leader failure",
             "failed to publish local member",
@@ -217,6 +233,9 @@ def find_message(text: str) -> Message | None:
     pasted = signatures.normalized(text)
     if signatures.is_harmless(pasted):
         return None
+    if signatures.says(PHRASES[EventKind.SLOW_REQUEST], pasted) and heavy_key(text):
+        kind = stalls.HEAVY_REQUESTS
+        return Message((), kind.meaning, "sudo backstay doctor", kind.remedy, stalls.heavy_requests.cause)
     rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
     # `permission denied` is more often about the person than about etcd.
     sure = (row for row in rows if row.proves is not CLOSED_TO_ETCD)

@@ -38,6 +38,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.doctor.subjects.quota",
     "backstay.doctor.subjects.releases",
     "backstay.doctor.subjects.settings",
+    "backstay.doctor.subjects.stalls",
     "backstay.doctor.subjects.tls",
     "backstay.doctor.signatures",
     "backstay.backups.agent.destination",

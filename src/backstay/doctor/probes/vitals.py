@@ -1,0 +1,216 @@
+"""Takes the vital signs of the members that answer: their metrics, the times of a few reads, and this host's log."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import NamedTuple
+
+from backstay.doctor import service
+from backstay.doctor.facts import Facts
+from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.repairs import journal as repair_journal
+from backstay.doctor.vitals.counters import Reading, period_until, reading_of
+from backstay.doctor.vitals.history import periods_of
+from backstay.doctor.vitals.log_events import OUT_OF_MEMORY, Event, EventKind, RecentLog, read_events
+from backstay.doctor.vitals.member import HOUR, USUAL_HEARTBEAT_SECONDS, Observation, Vitals
+from backstay.errors import BackstayError
+from backstay.errors.unknown import Unknown
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint, share_an_endpoint
+from backstay.etcd.member_addresses import own_urls_first
+from backstay.etcd.metrics_page import Metrics, read_page
+from backstay.host import Host, kernel_load
+from backstay.host.discovery import Installation
+from backstay.host.discovery.urls import ADVERTISED, host_of, urls_of
+from backstay.host.interface import LOG_LINES
+from backstay.host.logs import SHORT_LIFE_SECONDS, parse_log, time_of
+from backstay.host.member.find import Members
+from backstay.recover import journal as recovery_journal
+from backstay.runtime.clock import Clock, SystemClock
+from backstay.runtime.wait import poll
+from backstay.text.values import hex_id
+
+GLANCE_SECONDS = 1.0
+WATCH_SECONDS = 6.0
+"""doctor watches for so long only if the glance has shown a delay."""
+MOST_LOG_LINES = 20_000
+
+_ANSWER_SECONDS = 3.0
+_SLOW_SECONDS = 0.15
+_KILLED_ETCD = re.compile(r"Killed process \d+ \((?:etcd|k3s)")
+
+
+class _Target(NamedTuple):
+    """A member, and where it may serve its metrics. `options` reach only this member."""
+
+    vitals: Vitals
+    options: ConnectionOptions
+    pages: tuple[Endpoint, ...]
+
+
+def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
+    """The signs of each member that has answered; none if no member has a leader. Every wait has a deadline."""
+    if facts.live is None or not any(status.leader for _, status in facts.live.statuses):
+        return ()
+    targets = {target.vitals.id: target for target in reversed(list(_targets(facts)))}
+    with ThreadPoolExecutor(len(targets) or 1, thread_name_prefix="backstay-vitals") as pool:
+        found = list(pool.map(lambda target: _with_reading(target, facts, clock), reversed(targets.values())))
+
+        def observe(seconds: float) -> list[Vitals]:
+            return list(pool.map(lambda target: _observed(target, seconds, facts, host, clock), found))
+
+        members = observe(GLANCE_SECONDS if any(_has_had_delays(target.vitals) for target in found) else 0)
+        if any(map(_is_delayed, members)):
+            members = observe(WATCH_SECONDS)
+    if any(map(_is_defragmented, members)):
+        members = [replace(member, observation=Observation()) for member in members]
+    return tuple(_with_host(member, facts, host) if member.is_local else member for member in members)
+
+
+def _targets(facts: Facts) -> Iterator[_Target]:
+    if facts.live is None or facts.options is None:
+        return
+    etcd, listed = facts.installation, {member.member_id: member for member in facts.live.members}
+    options = replace(  # etcd asks the leader before it refuses a read, so no login is needed, which takes long
+        facts.options,
+        credentials=facts.options.credentials.without_login(),
+        dial_timeout_seconds=_ANSWER_SECONDS,
+        command_timeout_seconds=_ANSWER_SECONDS,
+    )
+    heartbeat = facts.flags.get("heartbeat-interval", "")
+    for health, status in facts.live.statuses:
+        if (member := listed.get(status.header.member_id)) is None or status.is_learner:
+            continue
+        is_asked_here = etcd is not None and share_an_endpoint([str(health.endpoint)], etcd.client_urls)
+        has_own_address = not set(member.peer_urls).isdisjoint(urls_of(facts.flags, ADVERTISED))
+        vitals = Vitals(
+            name=member.name or hex_id(member.member_id),
+            id=hex_id(member.member_id),
+            now=facts.now.timestamp(),
+            host=host_of(next(iter(member.peer_urls), "")),
+            is_local=facts.data_dir is not None and (is_asked_here or has_own_address),
+            heartbeat_seconds=max(USUAL_HEARTBEAT_SECONDS, int(heartbeat) / 1000 if heartbeat.isdecimal() else 0),
+        )
+        # The endpoint may be a proxy. With --listen-client-http-urls, it serves only gRPC.
+        urls = [str(health.endpoint), *own_urls_first(member.client_urls, member.peer_urls)[:1]]
+        if vitals.is_local and (apart := urls_of(facts.flags, "listen-client-http-urls")):
+            urls = [
+                url.replace("0.0.0.0", "127.0.0.1") for url in (*urls_of(facts.flags, "listen-metrics-urls"), *apart)
+            ]
+        yield _Target(vitals, options.only(health.endpoint), tuple(dict.fromkeys(map(Endpoint.parse, urls))))
+
+
+def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
+    if (reading := _read_metrics(target, clock)) is None:
+        return target._replace(pages=())
+    periods = tuple(periods_of(facts.samples, target.vitals.id, reading))
+    return target._replace(vitals=replace(target.vitals, reading=reading, periods=periods))
+
+
+def _read_metrics(target: _Target, clock: Clock) -> Reading | None:
+    for endpoint in target.pages:
+        with contextlib.suppress(BackstayError, ValueError):
+            page = read_page(target.options, endpoint, "/metrics", _ANSWER_SECONDS)
+            if reading := reading_of(Metrics(page), target.vitals.id, clock.now().timestamp()):
+                return reading
+    return None
+
+
+def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: Clock) -> Vitals:
+    """Time two kinds of request again and again. Without `seconds`, once."""
+    member, answers, reads = target.vitals, list[float](), list[float]()
+    pids = [process.pid for process in facts.etcd_processes if member.is_local]
+    waited, begun = kernel_load.processor_wait_seconds(host, pids), time.monotonic()
+    with Client(target.options) as client:
+        _seconds_of(lambda: client.cluster.members(linearizable=False))  # the first request also connects
+        for _ in poll(SystemClock(), timeout=seconds):
+            answers.append(_seconds_of(lambda: client.cluster.members(linearizable=False)))
+            reads.append(_seconds_of(lambda: client.kv.range(b"health", keys_only=True)))
+
+    waited = kernel_load.processor_wait_seconds(host, pids) - waited
+    observation = Observation(answers=tuple(answers), reads=tuple(reads))
+    if seconds == WATCH_SECONDS and pids:
+        observation = replace(observation, processor_wait=waited / (time.monotonic() - begun))
+    if seconds and (reading := _read_metrics(target, clock)) is not None:
+        observation = replace(observation, period=period_until(reading, member.reading))
+        member = replace(member, reading=reading)
+    return replace(member, observation=observation, now=clock.now().timestamp())
+
+
+def _seconds_of(request: Callable[[], object]) -> float:
+    """A refusal is an answer too, and a missed deadline counts with its length."""
+    begun = time.monotonic()
+    with contextlib.suppress(BackstayError):
+        request()
+    return time.monotonic() - begun
+
+
+def _has_had_delays(member: Vitals) -> bool:
+    if (reading := member.reading) is None:
+        return False
+    life = reading.counters
+    signs = (life.syncs_over_100ms, life.slow_requests, life.failed_writes, life.elections, life.slow_round_trips)
+    return bool(reading.pending_writes) or any(signs)
+
+
+def _is_delayed(member: Vitals) -> bool:
+    seen = member.observation
+    if seen.period is not None and member.reading is not None:
+        gain = seen.period.gain
+        is_stuck = member.reading.pending_writes and not gain.syncs
+        if is_stuck or gain.syncs_over_100ms or gain.slow_requests or gain.failed_writes:
+            return True
+    return bool(seen.pauses) or max(seen.reads) - min(seen.answers) >= _SLOW_SECONDS
+
+
+def _is_defragmented(member: Vitals) -> bool:
+    watched = member.observation.period
+    return bool((member.reading and member.reading.is_defragmenting) or (watched and watched.gain.defragmentations))
+
+
+def _with_host(member: Vitals, facts: Facts, host: Host) -> Vitals:
+    """Add what only the member's own host knows."""
+    member = replace(member, pressure=kernel_load.pressure_text(host))
+    if (etcd := facts.installation) is None:
+        return member
+    found = Probes().start("etcd's log", lambda: _with_log(member, etcd, facts, host), calls_program=True).result()
+    return member if isinstance(found, Unknown) else found
+
+
+def _with_log(member: Vitals, etcd: Installation, facts: Facts, host: Host) -> Vitals:
+    """The end of a quiet log covers the hour. What came before a recovery or a repair has been dealt with."""
+    since = max(member.now - HOUR, _last_intervention(host, member.now))
+    for lines in (LOG_LINES, MOST_LOG_LINES):
+        if (tail := Members(host).of_installation(etcd).read_log(etcd, lines)) is None:
+            return member
+        log = read_events(tail.lines, since, member.now + _ANSWER_SECONDS, restarts=tail.restarts)
+        if log.begins <= since:
+            break
+    command = service.etcd_log(replace(facts, log=parse_log(tail.place, ())))
+    return replace(member, log=_with_kernel_reasons(log, host), log_command=str(command))
+
+
+def _last_intervention(host: Host, now: float) -> float:
+    with contextlib.suppress(OSError):
+        directories = map(host.path, (recovery_journal.DIRECTORY, repair_journal.DIRECTORY))
+        times = (file.stat().st_mtime for directory in directories for file in directory.glob("*/*.json*"))
+        return max((written for written in times if written <= now), default=0)
+    return 0
+
+
+def _with_kernel_reasons(log: RecentLog, host: Host) -> RecentLog:
+    """A process that the kernel kills cannot log that."""
+    if all(event.kind is not EventKind.CRASH for event in log.events):
+        return log
+    kills = [time_of(line) or 0 for line in host.kernel_log() if _KILLED_ETCD.search(line)]
+    return replace(log, events=tuple(_with_reason(event, kills) for event in log.events))
+
+
+def _with_reason(event: Event, kills: Sequence[float]) -> Event:
+    is_killed = any(0 <= event.time - killed <= (event.seconds or SHORT_LIFE_SECONDS) for killed in kills)
+    return event._replace(detail=OUT_OF_MEMORY) if event.kind is EventKind.CRASH and is_killed else event

@@ -1,0 +1,123 @@
+"""The counters of a member that tell the causes of a slow cluster apart. etcd 3.4 to 3.7 have them all. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any
+
+from backstay.etcd.metrics_page import Metrics
+
+_SYNCS = "etcd_disk_wal_fsync_duration_seconds"
+_ROUND_TRIPS = "etcd_network_peer_round_trip_time_seconds"
+_DISCONNECTS = "etcd_network_disconnected_peers_total"
+_CALLS = "grpc_server_started_total"
+_SAME_START_SECONDS = 2.0
+"""A process computes its start from the time of the boot, which moves when the clock is adjusted."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Counters:
+    """Counts of events. Percentiles would hide a stall. The mappings have the ids of the other members as keys."""
+
+    syncs: int = 0
+    sync_milliseconds: int = 0
+    syncs_over_100ms: int = 0
+    syncs_over_250ms: int = 0
+    syncs_over_1s: int = 0
+    commits_over_1s: int = 0
+    slow_requests: int = 0
+    sent_bytes: int = 0
+    failed_writes: int = 0
+    elections: int = 0
+    """Changes of the leader, without the one that each start counts."""
+    leader_moves: int = 0
+    snapshots: int = 0
+    defragmentations: int = 0
+    slow_round_trips: Mapping[str, int] = field(default_factory=dict)
+    disconnects: Mapping[str, int] = field(default_factory=dict)
+
+    def __sub__(self, earlier: Counters) -> Counters:
+        gains: dict[str, Any] = {}
+        for name in (one.name for one in fields(self)):
+            now, before = getattr(self, name), getattr(earlier, name)
+            gains[name] = max(0, now - before) if isinstance(now, int) else dict(Counter(now) - Counter(before))
+        return Counters(**gains)
+
+    @property
+    def has_stall(self) -> bool:
+        """Whether a client has had to wait for more than a second, or in vain."""
+        return bool(self.syncs_over_1s or self.failed_writes)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Reading:
+    """The metrics of one member at one `time`. Times are seconds since 1970."""
+
+    time: float
+    started: float
+    counters: Counters
+    pending_writes: int = 0
+    is_defragmenting: bool = False
+    database_bytes: int = 0
+    quota_bytes: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Period:
+    """What the counters of one process have gained between two times."""
+
+    start: float
+    end: float
+    gain: Counters
+
+    @property
+    def seconds(self) -> float:
+        """Its length."""
+        return self.end - self.start
+
+
+def period_until(reading: Reading, earlier: Reading | None) -> Period:
+    """The period since the `earlier` reading, or since the start of the process if that reading is not of this process."""
+    if earlier is not None and abs(reading.started - earlier.started) <= _SAME_START_SECONDS:
+        return Period(start=earlier.time, end=reading.time, gain=reading.counters - earlier.counters)
+    return Period(start=reading.started, end=reading.time, gain=reading.counters)
+
+
+def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
+    """None unless these are the metrics of this member: a proxy shows its own, or those of any member behind it."""
+    if not metrics.count("etcd_server_id", server_id=member_id):
+        return None
+    counters = Counters(
+        syncs=metrics.count(f"{_SYNCS}_count"),
+        sync_milliseconds=round(1000 * metrics.total(f"{_SYNCS}_sum")),
+        syncs_over_100ms=metrics.count_above(_SYNCS, 0.1),
+        syncs_over_250ms=metrics.count_above(_SYNCS, 0.25),
+        syncs_over_1s=metrics.count_above(_SYNCS, 1),
+        commits_over_1s=metrics.count_above("etcd_disk_backend_commit_duration_seconds", 1),
+        slow_requests=metrics.count("etcd_server_slow_apply_total"),
+        sent_bytes=metrics.count("etcd_network_client_grpc_sent_bytes_total"),
+        failed_writes=metrics.count("etcd_server_proposals_failed_total"),
+        elections=max(0, metrics.count("etcd_server_leader_changes_seen_total") - 1),
+        leader_moves=metrics.count(_CALLS, grpc_method="MoveLeader"),
+        snapshots=metrics.count(_CALLS, grpc_method="Snapshot"),
+        defragmentations=metrics.count("etcd_disk_backend_defrag_duration_seconds_count"),
+        slow_round_trips={
+            peer: count
+            for peer in metrics.label_values(f"{_ROUND_TRIPS}_count", "To")
+            if (count := metrics.count_above(_ROUND_TRIPS, 0.2, To=peer))
+        },
+        disconnects={
+            peer: metrics.count(_DISCONNECTS, Remote=peer) for peer in metrics.label_values(_DISCONNECTS, "Remote")
+        },
+    )
+    return Reading(
+        time=time,
+        started=metrics.total("process_start_time_seconds"),
+        counters=counters,
+        pending_writes=metrics.count("etcd_server_proposals_pending"),
+        is_defragmenting=bool(metrics.count("etcd_disk_defrag_inflight")),
+        database_bytes=metrics.count("etcd_mvcc_db_total_size_in_bytes"),
+        quota_bytes=max(0, metrics.count("etcd_server_quota_backend_bytes")),
+    )

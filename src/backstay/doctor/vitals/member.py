@@ -1,0 +1,74 @@
+"""The vital signs of one member, as a value that can travel between hosts. Times are seconds since 1970."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from statistics import median
+
+from backstay.doctor.vitals.counters import Period, Reading
+from backstay.doctor.vitals.log_events import Event, EventKind, RecentLog
+
+HOUR = 3600.0
+"""How far back a stall or a crash counts."""
+USUAL_HEARTBEAT_SECONDS = 0.1
+PAUSE_SECONDS = 0.3
+_HEARTBEATS_OF_SLOW_READ = 2.5
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Observation:
+    """How a member has behaved while doctor watched it.
+
+    `answers` are the seconds of requests that need only its process, and `reads` of those that also need the leader and a majority.
+    `processor_wait` is how long its threads have waited for a processor in each second; 0 if it is on another host.
+    """
+
+    answers: tuple[float, ...] = ()
+    reads: tuple[float, ...] = ()
+    period: Period | None = None
+    processor_wait: float = 0.0
+
+    @property
+    def pauses(self) -> list[float]:
+        """The answers that came much later than the fastest one, which measures the way from doctor to the member."""
+        return [seconds for seconds in self.answers if seconds - min(self.answers) >= PAUSE_SECONDS]
+
+    @property
+    def read_seconds(self) -> float:
+        """How long a usual read takes inside the cluster. One slow read proves nothing."""
+        return median(self.reads) - median(self.answers) if len(self.reads) > 1 else 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Vitals:
+    """One member at the time `now`. `reading` and `log` are None if they could not be read."""
+
+    name: str
+    id: str
+    now: float
+    host: str = ""
+    is_local: bool = False
+    """Whether it was examined on its own host."""
+    heartbeat_seconds: float = USUAL_HEARTBEAT_SECONDS
+    reading: Reading | None = None
+    periods: tuple[Period, ...] = ()
+    """The time up to `reading`, oldest first."""
+    observation: Observation = Observation()
+    log: RecentLog | None = None
+    log_command: str = ""
+    pressure: str = ""
+    """What the programs of its host have had to wait for, according to the kernel."""
+
+    @property
+    def last_hour(self) -> list[Period]:
+        """The periods whose events are known to be recent. The counters of a long life may be from last month."""
+        return [period for period in self.periods if self.now - HOUR <= period.start <= period.end]
+
+    @property
+    def reads_slowly(self) -> bool:
+        """Whether its reads take several heartbeats. Members that are far apart on purpose have a long heartbeat interval."""
+        return self.observation.read_seconds >= _HEARTBEATS_OF_SLOW_READ * self.heartbeat_seconds
+
+    def events(self, *kinds: EventKind) -> list[Event]:
+        """The events of these kinds in the last hour of its log."""
+        return [event for event in self.log.events if event.kind in kinds] if self.log is not None else []

@@ -1,0 +1,37 @@
+"""What the kernel knows about an overloaded host. A kernel that does not count something gives 0, or no text."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from collections.abc import Iterable
+
+from backstay.host.interface import Host
+
+_RESOURCES = {"cpu": "a processor", "memory": "memory", "io": "a disk"}
+_LAST_MINUTE = re.compile(r"some .*?avg60=(\d+)")
+_HIGH_PERCENT = 25
+_STEAL_COLUMN = 8
+
+
+def processor_wait_seconds(host: Host, pids: Iterable[int]) -> float:
+    """A counter: how long the threads of these processes have waited to run, and each processor for the hypervisor (steal)."""
+    seconds = 0.0
+    with contextlib.suppress(OSError, ValueError, IndexError):
+        ticks = int(host.path("/proc/stat").read_text(encoding="ascii").split()[_STEAL_COLUMN])
+        seconds += ticks / os.sysconf("SC_CLK_TCK") / (os.cpu_count() or 1)
+        for file in (file for pid in pids for file in host.path(f"/proc/{pid}/task").glob("*/schedstat")):
+            seconds += int(file.read_text(encoding="ascii").split()[1]) / 1e9
+    return seconds
+
+
+def pressure_text(host: Host) -> str:
+    """The resources for which programs have waited much in the last minute (pressure stall information), or ""."""
+    waits = []
+    for name, resource in _RESOURCES.items():
+        with contextlib.suppress(OSError):
+            found = _LAST_MINUTE.match(host.path(f"/proc/pressure/{name}").read_text(encoding="ascii"))
+            if found is not None and int(found[1]) >= _HIGH_PERCENT:
+                waits.append(f"{found[1]} % of the time for {resource}")
+    return f"programs on its host wait {' and '.join(waits)}" if waits else ""

@@ -1,0 +1,44 @@
+"""The last hour of etcd's log in a pod, and its crashes, as the API server reports them."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import replace
+
+from backstay.doctor.vitals.log_events import OUT_OF_MEMORY, Event, EventKind, RecentLog, read_events
+from backstay.doctor.vitals.member import HOUR
+from backstay.errors import BackstayError
+from backstay.host.logs import time_of
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import JsonObject
+from backstay.remote.statefulset.workload import StatefulSet
+
+_LINES = 10_000
+_ORDERLY_STATUSES = (0, 143)
+"""The exit statuses of an etcd that was stopped with SIGTERM."""
+
+
+def read_pod_log(statefulset: StatefulSet, pod: str, now: float) -> RecentLog | None:
+    """None if this user may not read the log, and the status of the pod shows no crash either."""
+    query = f"container={statefulset.container['name']}&timestamps=true&tailLines={_LINES}"
+    status, lines = statefulset.status_in(statefulset.pod(pod)), []
+    restarts = status.get("restartCount", 0)
+    for previous in ("true", "false") if restarts else ("false",):
+        with contextlib.suppress(BackstayError):
+            answer = statefulset.api.call("GET", f"{statefulset.path('pods', pod)}/log?{query}&previous={previous}")
+            lines += answer.text.splitlines() if answer.is_success else ()
+    log = read_events(lines, now - HOUR, now, restarts=restarts)
+    ended = mapping(status, "lastState", "terminated")
+    if not lines or text(ended, "reason") == "OOMKilled":
+        log = _with_last_end(log, ended, now)
+    return log if lines or log.events else None
+
+
+def _with_last_end(log: RecentLog, ended: JsonObject, now: float) -> RecentLog:
+    """The kubelet's account of the last crash replaces that of the log, which cannot show that memory was lacking."""
+    started, finished = (time_of(text(ended, name)) for name in ("startedAt", "finishedAt"))
+    if finished is None or finished < now - HOUR or ended.get("exitCode") in _ORDERLY_STATUSES:
+        return log
+    reason = OUT_OF_MEMORY if text(ended, "reason") == "OOMKilled" else f"exit status {ended.get('exitCode')}"
+    others = (event for event in log.events if event.kind is not EventKind.CRASH or event.time < finished)
+    return replace(log, events=(*others, Event(EventKind.CRASH, finished, finished - (started or finished), reason)))

@@ -1,0 +1,215 @@
+"""An etcd that serves, but is ill: the rules on recorded counters and log lines, and the answer that doctor makes of them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+
+import pytest
+
+from backstay.cli.output.diagnosis import as_text
+from backstay.doctor import checks
+from backstay.doctor.diagnosis import diagnose_with
+from backstay.doctor.facts import Facts
+from backstay.doctor.vitals.ailments import Course, find_ailments
+from backstay.doctor.vitals.counters import Counters, Reading, period_until, reading_of
+from backstay.doctor.vitals.log_events import EventKind, read_events
+from backstay.doctor.vitals.member import Vitals
+from backstay.errors.findings import Severity
+from backstay.etcd.metrics_page import Metrics
+from backstay.host import Process
+from backstay.host.discovery.command_lines import arguments_of
+from backstay.remote.diagnosis import ClusterDiagnosis, HostDiagnosis, with_stalls
+from tests.support.incidents.doctor_triggers import TRIGGERS
+from tests.support.incidents.vital_signs import MONTH, RECORDED, TIME, gained, lives, logged, recorded, watched
+from tests.unit.doctor.healthy import facts
+
+SYNC = '{"level":"warn","msg":"slow fdatasync","took":"1.502554019s","expected-duration":"1s"}'
+OLD_SYNC = "W | wal: sync duration of 1.502917255s, expected less than 1s"
+HEARTBEAT = (
+    '{"level":"warn","msg":"leader failed to send out heartbeat on time; took too long","exceeded-duration":"2.3s"}'
+)
+PUT = r'{"level":"warn","msg":"apply request took too long","took":"3.79s","request":"put:<key:\"k\" value_size:1 >"}'
+LIST = r'{"msg":"apply request took too long","took":"2.7s","request":"key:\"/pods/\" ","response":"size:40002097"}'
+OLD_LIST = r'W | etcdserver: read-only range request "key:\"/pods/\" " with result "size:40002097" took too long (1.5s) to execute'
+DEFRAGMENTED = '{"level":"info","msg":"finished defragmenting directory","took":"3.813480639s"}'
+ELECTED = "INFO: raft.node: e8dc87f1a5f81381 elected leader 4850e4caaa0082c5 at term 3"
+THRICE = (3000, 2000, 1000)
+
+
+def warned(members: Sequence[Vitals]) -> list[str]:
+    lasting = (one for one in find_ailments(members) if one.course is not Course.OVER)
+    return [f"{one.cause} {one.member.name}" if one.member else one.cause for one in lasting]
+
+
+def screen(of: Facts) -> str:
+    return " ".join(as_text(of, diagnose_with(checks.ALL, of), None, verbose=False).split())
+
+
+@pytest.mark.parametrize("situation", RECORDED)
+def test_recorded_counters_name_only_the_ill_member_and_only_while_they_are_recent(situation: str) -> None:
+    expected = {
+        "follower syncs in 0.3 s": ["slow-disk cp2"],
+        "leader syncs in 1.5 s": ["slow-disk cp2"],
+        "large lists": ["heavy-requests cp2"],
+    }
+    assert warned(recorded(situation)) == expected.get(situation, [])
+    assert {one.member.name for one in find_ailments(recorded(situation)) if one.member} <= {"cp2"}
+    assert find_ailments(gained(*RECORDED[situation], seconds=MONTH)) == []
+
+
+def test_slow_round_trips_are_a_warning_once_requests_suffer() -> None:
+    first, second, third = recorded("link adds 0.3 s")
+    suffering = replace(second, log=logged((9, PUT), (5, PUT), (1, PUT))[1].log)
+    assert warned((first, suffering, third)) == ["slow-network cp2"]
+
+
+def test_a_cheap_disk_and_upkeep_are_silent() -> None:
+    assert find_ailments(gained({"sync_milliseconds": 27_000})) == []
+    assert find_ailments(recorded("snapshot and defragmentation")) == []
+    assert find_ailments(logged(*((ago, line) for ago in THRICE for line in (SYNC, DEFRAGMENTED, PUT)))) == []
+
+
+def test_the_elections_of_a_rolling_restart_and_of_a_moved_leader_are_silent() -> None:
+    readings = [
+        Reading(time=TIME, started=TIME - 10 - 20 * count, counters=Counters(elections=count)) for count in (3, 1, 0)
+    ]
+    members = zip(recorded("quiet"), readings, strict=True)
+    assert find_ailments([replace(one, reading=now, periods=(period_until(now, None),)) for one, now in members]) == []
+    assert find_ailments(gained({"elections": 3, "leader_moves": 3}, {"elections": 3})) == []
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        (SYNC, "slow-disk cp2"),
+        (OLD_SYNC, "slow-disk cp2"),
+        (HEARTBEAT, "process-starved cp2"),
+        (PUT, "unknown"),
+        (ELECTED, "unknown"),
+    ],
+)
+def test_one_event_is_a_line_and_three_in_an_hour_are_a_warning(line: str, expected: str) -> None:
+    assert screen(facts(vitals=logged((1000, line)))).startswith("OK: etcd serves now, but has had trouble. PAST:")
+    assert warned(logged(*((ago, line) for ago in THRICE))) == [expected]
+    assert find_ailments(logged(*((ago + 3600, line) for ago in THRICE))) == []
+
+
+def test_many_lines_of_one_stall_are_a_warning_only_just_after_it() -> None:
+    assert warned(logged(*((ago, SYNC) for ago in range(30, 10, -2)))) == ["slow-disk cp2"]
+    assert warned(logged(*((ago, SYNC) for ago in range(930, 910, -2)))) == []
+
+
+def test_a_heartbeat_that_waits_for_a_sync_is_no_pause() -> None:
+    assert warned(logged(*((ago, line) for ago in THRICE for line in (SYNC, HEARTBEAT)))) == ["slow-disk cp2"]
+
+
+@pytest.mark.parametrize("line", [LIST, OLD_LIST])
+def test_heavy_requests_are_named_by_their_keys_unless_they_are_rare_or_pages(line: str) -> None:
+    assert "for /pods/" in screen(facts(vitals=logged(*((ago, line) for ago in range(20, 0, -1)))))
+    assert find_ailments(logged(*((ago, line) for ago in range(3000, 0, -60)))) == []
+    assert find_ailments(logged(*((ago, line.replace("/pods/", f"/pods/{ago}")) for ago in range(20, 0, -1)))) == []
+
+
+@pytest.mark.parametrize(
+    ("last_words", "reason"),
+    [
+        ("", "without a message"),
+        ("panic: runtime error: index out of range", "index out of range"),
+        ("etcd.service: Failed with result 'oom-kill'.", "lack of memory"),
+        ("etcd.service: Main process exited, code=killed, status=9/KILL", "9/KILL"),
+    ],
+)
+def test_crashes_are_named_with_their_reason(last_words: str, reason: str) -> None:
+    said = screen(facts(vitals=logged(*lives(4, last_words))))
+    assert said.startswith("CAUSE: etcd on cp2 crashes again and again PROOF: member cp2: 3 crashes")
+    assert reason in said
+
+
+def test_a_stop_and_a_failed_start_are_no_crashes() -> None:
+    assert find_ailments(logged(*lives(5, "received signal; shutting down"), restarts=4)) == []
+    assert find_ailments(logged(*lives(5, "panic: invalid page", serves=False), restarts=4)) == []
+
+
+def test_the_kubelets_count_stands_for_the_logs_that_it_has_deleted() -> None:
+    assert warned(logged(*lives(2), restarts=1)) == []
+    assert warned(logged(*lives(2), restarts=12)) == ["etcd-crashes cp2"]
+
+
+def test_a_slow_way_from_doctor_blames_no_member() -> None:
+    assert warned(watched(answers=(0.4,) * 7, reads=(0.41,) * 7)) == []
+    members = watched(answers=(0.001, 2.4, 0.001, 2.5), reads=(0.002,) * 4)
+    assert warned([replace(one, observation=members[1].observation) for one in members]) == []
+
+
+def test_reads_that_may_wait_for_a_disk_do_not_blame_the_network() -> None:
+    assert warned(watched(Counters(syncs=50, sync_milliseconds=5000), answers=(0.001,) * 9, reads=(0.3,) * 9)) == [
+        "unknown"
+    ]
+
+
+def test_waiting_for_a_processor_counts_only_if_it_does_harm() -> None:
+    assert warned(watched(answers=(0.01,) * 9, reads=(0.02,) * 9, processor_wait=2)) == []
+    assert warned(watched(answers=(0.2,) * 9, reads=(0.3,) * 9, processor_wait=2)) == ["process-starved cp2"]
+
+
+def test_an_unknown_cause_comes_with_what_was_seen_what_is_sound_and_what_was_not_read() -> None:
+    mismatch = '{"level":"warn","msg":"request cluster ID mismatch"}'
+    assert screen(facts(vitals=logged(*((ago, line) for ago in THRICE for line in (ELECTED, mismatch))))).startswith(
+        "CAUSE: unknown SEEN: the cluster: 3 elections in the last hour "
+        "FINE: disk speed, disk space, quota, certificates, clock "
+        'LOG: 3 times "request cluster ID mismatch" on cp2, last at 18:13 UTC '
+        "NOTE: doctor could not read etcd's log on cp1 and cp3"
+    )
+
+
+def test_writes_that_fail_now_are_a_warning() -> None:
+    assert warned(watched(Counters(failed_writes=2))) == ["unknown"]
+
+
+def test_a_stall_explains_a_read_that_has_timed_out_but_hides_no_error() -> None:
+    for code, cause in (("member-slow", "slow-disk"), ("disk-full", "disk-full")):
+        both = replace(TRIGGERS[code](), vitals=recorded("leader syncs in 1.5 s"))
+        assert diagnose_with(checks.ALL, both).cause == cause
+
+
+def test_the_most_important_warning_is_a_sentence() -> None:
+    both = replace(TRIGGERS["certificate-expires-soon"](), private_paths=TRIGGERS["mode-too-open"]().private_paths)
+    assert "certificate" in screen(both).partition("WARN:")[2].partition("ALSO: mode-too-open")[0]
+
+
+def test_with_several_hosts_only_the_row_of_the_ill_member_has_a_cause() -> None:
+    members = recorded("leader syncs in 1.5 s")
+    sound = {"cause": "none", "sentence": "", "severity": Severity.NOTE}
+    rows = (
+        HostDiagnosis(host=own.name, vitals=tuple(replace(one, is_local=one is own) for one in members), **sound)
+        for own in members
+    )
+    said = with_stalls(ClusterDiagnosis(hosts=tuple(rows), **sound), lambda row, ailment: row.host)
+    assert [row.cause for row in said.hosts] == ["none", "slow-disk", "none"]
+    assert (said.cause, said.severity, said.next_command) == ("slow-disk", Severity.WARNING, "cp2")
+
+
+def test_the_local_times_of_etcd_3_4_are_read() -> None:
+    local = datetime.fromtimestamp(TIME - 60)
+    lines = [
+        f"{local:%Y-%m-%d %H:%M:%S.%f} {OLD_SYNC}",
+        "2026-13-45T99:00:00Z",
+        f"raft{local:%Y/%m/%d %H:%M:%S} {ELECTED}",
+    ]
+    events = read_events(lines, TIME - 100, TIME).events
+    assert [event[:2] for event in events] == [(EventKind.SLOW_SYNC, TIME - 60), (EventKind.ELECTION, TIME - 60)]
+
+
+def test_the_metrics_of_a_proxy_or_of_another_member_are_not_those_of_this_one() -> None:
+    page = Metrics('etcd_server_id{server_id="a1"} 1\netcd_network_client_grpc_sent_bytes_total 1.2e+09\n')
+    assert reading_of(page, "a1", TIME).counters.sent_bytes == 1_200_000_000
+    assert reading_of(page, "b2", TIME) is reading_of(Metrics("<html>"), "a1", TIME) is None
+
+
+@pytest.mark.parametrize("proxy", ["grpc-proxy", "gateway"])
+def test_a_proxy_is_not_a_member(proxy: str) -> None:
+    words = ("/usr/bin/etcd", proxy, "start", "--endpoints=10.0.0.1:2379")
+    assert facts(processes=(Process(7, "etcd", words, 0),)).etcd_processes == ()
+    assert arguments_of("etcd", words) is None
