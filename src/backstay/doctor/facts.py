@@ -100,6 +100,8 @@ class LiveFacts:
 
     healths: tuple[EndpointHealth, ...]
     answers: tuple[Answer, ...] = ()
+    was_late: bool = False
+    """Whether all have answered, but only after seconds."""
 
     @property
     def statuses(self) -> list[tuple[EndpointHealth, MemberStatus]]:
@@ -452,6 +454,15 @@ class Facts:
     def disks(self) -> tuple[DiskSpace, ...]:
         """The disks under the data and under the log."""
         return tuple(dict.fromkeys(disk for disk in (self.data_disk, self.wal_disk) if disk is not None))
+
+    @property
+    def sample(self) -> Sample:
+        """The measurements of this moment, as `run` keeps them."""
+        return Sample(
+            time=self.now.timestamp(),
+            readings={member.id: member.reading for member in self.vitals if member.reading is not None},
+            free_bytes={disk.mount_point: disk.available for disk in self.disks},
+        )
 
     @property
     def lines(self) -> tuple[str, ...]:

@@ -6,9 +6,10 @@ return less information instead of raising an error. Only `member/` uses the act
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
+from itertools import pairwise
 from pathlib import Path, PurePath
 from types import MappingProxyType
 from typing import NamedTuple, Protocol
@@ -19,8 +20,11 @@ from backstay.https.loopback import is_loopback
 
 LOG_LINES = 2000
 """How many lines are usually read from the end of a log."""
-PROXY_COMMANDS = ("grpc-proxy", "gateway")
-"""With one of these as its first argument, the program `etcd` has no data, and is no member."""
+
+
+def is_proxy(words: Sequence[str]) -> bool:
+    """Whether a command line starts one of etcd's proxies, which have no data, and are no members."""
+    return not {("grpc-proxy", "start"), ("gateway", "start")}.isdisjoint(pairwise(words))
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,9 +54,8 @@ class Process:
 
     def runs(self, *programs: str) -> bool:
         """Whether it runs one of the `programs` for this host: not in a user's pod or in a lab, and not as a proxy."""
-        is_proxy = any(word in PROXY_COMMANDS for word in self.arguments[1:2])
         has_name = self.name in programs or PurePath(self.arguments[0]).name in programs
-        return has_name and not self.is_workload and not is_proxy
+        return has_name and not self.is_workload and not is_proxy(self.arguments)
 
     def flag(self, name: str) -> str | None:
         """The value of `--name=value` or `--name value` on the command line; None if it is not given."""

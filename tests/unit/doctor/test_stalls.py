@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
+from pathlib import Path
 
 import pytest
 
@@ -19,6 +21,7 @@ from backstay.doctor.vitals.member import Vitals
 from backstay.errors.findings import Severity
 from backstay.etcd.metrics_page import Metrics
 from backstay.host import Process
+from backstay.host.discovery import discover
 from backstay.host.discovery.command_lines import arguments_of
 from backstay.remote.diagnosis import ClusterDiagnosis, HostDiagnosis, with_stalls
 from tests.support.incidents.doctor_triggers import TRIGGERS
@@ -209,7 +212,13 @@ def test_the_metrics_of_a_proxy_or_of_another_member_are_not_those_of_this_one()
 
 
 @pytest.mark.parametrize("proxy", ["grpc-proxy", "gateway"])
-def test_a_proxy_is_not_a_member(proxy: str) -> None:
+def test_a_proxy_is_not_a_member(proxy: str, tmp_path: Path) -> None:
     words = ("/usr/bin/etcd", proxy, "start", "--endpoints=10.0.0.1:2379")
     assert facts(processes=(Process(7, "etcd", words, 0),)).etcd_processes == ()
     assert arguments_of("etcd", words) is None
+    unit, manifest = tmp_path / "etc/systemd/system/etcd.service", tmp_path / "etc/kubernetes/manifests/etcd-proxy.yaml"
+    pod = {"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"name": "etcd", "command": words}]}}
+    for file, content in ((unit, f"[Service]\nExecStart={' '.join(words)}\n"), (manifest, json.dumps(pod))):
+        file.parent.mkdir(parents=True)
+        file.write_text(content)
+    assert (discover(tmp_path).found, discover(tmp_path).findings) == ((), ())

@@ -128,7 +128,7 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         open_repair=repair_journal.open_title(host, clock, facts.selected_dir),
         masked_unit=masked_unit(host),
         moved_manifest=_moved_manifest(host, facts.discovery) if facts.discovery and not facts.serves else None,
-        certificates=_certificates(facts),
+        certificates=certificates_of(facts),
         expired_kubelet_certificate=expired_certificate(HostFiles(host.root), facts.now) if has_static_pods else None,
     )
     facts = replace(facts, outdated_pods=_outdated_pods(facts, host) if has_static_pods else ())
@@ -327,7 +327,7 @@ def ask_api_server(facts: Facts, clock: Clock) -> int | None:
     return settled_readiness(int(processes[0].flag("secure-port") or DEFAULT_PORT), address, clock)
 
 
-def _certificates(facts: Facts) -> tuple[CertificateFile, ...]:
+def certificates_of(facts: Facts) -> tuple[CertificateFile, ...]:
     """The certificates of etcd and its clients, and that of the API server. A file with several uses counts once."""
     first: dict[Path, CertificatePaths] = {}
     for paths in _certificate_paths(facts):

@@ -7,11 +7,12 @@ its database, its API server, its last recovery and its last backups.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import TypeAlias
 
 from backstay import errors
 from backstay.doctor.cluster_state import members_of
@@ -48,16 +49,19 @@ from backstay.verdict.table import decide
 DIAL_SECONDS = 2.0
 COMMAND_SECONDS = 3.0
 HASH_SECONDS = 10.0
+LATE_SECONDS = 1.5
+
+HealthCheck: TypeAlias = Callable[[ConnectionOptions, Clock], tuple[EndpointHealth, ...]]
 
 _STARTED = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.CONTAINER)
 """Something starts these installations. Of the other kinds, only files may be left."""
 
 
-def ask(options: ConnectionOptions, clock: Clock) -> LiveFacts:
+def ask(options: ConnectionOptions, clock: Clock, check: HealthCheck | None = None) -> LiveFacts:
     """Ask the endpoints, and then the other members that they list, with the same credentials."""
-    options = _hurried(options)
+    options, check, begun = _hurried(options), check or _healths, clock.monotonic()
     try:
-        healths = _healths(options, clock)
+        healths = check(options, clock)
     except BackstayError as problem:  # our own credentials are wrong
         return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
     answers = [answer for health in healths if (answer := _answer(str(health.endpoint), health, options, clock))]
@@ -68,8 +72,9 @@ def ask(options: ConnectionOptions, clock: Clock) -> LiveFacts:
     firsts = (url for member in listed for url in own_urls_first(member.client_urls, member.peer_urls)[:1])
     urls = [url for url in firsts if url not in own]
     if others := tuple(endpoint for endpoint in map(Endpoint.parse, urls) if endpoint not in options.endpoints):
-        healths += _healths(replace(options, endpoints=others), clock)
-    return LiveFacts(healths, tuple(answers))
+        healths += check(replace(options, endpoints=others), clock)
+    was_late = clock.monotonic() - begun >= LATE_SECONDS and all(health.status for health in healths)
+    return LiveFacts(healths, tuple(answers), was_late=was_late)
 
 
 def without_answer(options: ConnectionOptions, why: str) -> LiveFacts:

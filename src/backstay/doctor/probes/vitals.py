@@ -14,11 +14,13 @@ from backstay.doctor import service
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
 from backstay.doctor.repairs import journal as repair_journal
+from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Reading, period_until, reading_of
 from backstay.doctor.vitals.history import periods_of
 from backstay.doctor.vitals.log_events import OUT_OF_MEMORY, Event, EventKind, RecentLog, read_events
 from backstay.doctor.vitals.member import HOUR, USUAL_HEARTBEAT_SECONDS, Observation, Vitals
 from backstay.errors import BackstayError
+from backstay.errors.known_values import with_known_values
 from backstay.errors.unknown import Unknown
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint, share_an_endpoint
@@ -37,10 +39,12 @@ from backstay.text.values import hex_id
 
 GLANCE_SECONDS = 1.0
 WATCH_SECONDS = 6.0
-"""doctor watches for so long only if the glance has shown a delay."""
+"""doctor watches for so long only if there is a sign of trouble."""
 MOST_LOG_LINES = 20_000
 
 _ANSWER_SECONDS = 3.0
+_CLOCK_SECONDS = 60.0
+"""Lines that are dated further ahead were written under a wrong clock."""
 _SLOW_SECONDS = 0.15
 _KILLED_ETCD = re.compile(r"Killed process \d+ \((?:etcd|k3s)")
 
@@ -54,22 +58,38 @@ class _Target(NamedTuple):
 
 
 def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
-    """The signs of each member that has answered; none if no member has a leader. Every wait has a deadline."""
-    if facts.live is None or not any(status.leader for _, status in facts.live.statuses):
+    """The signs of each voter that has answered, and has a leader. Every wait has a deadline."""
+    targets = list({target.vitals.id: target for target in _targets(facts)}.values())
+    if not targets:
         return ()
-    targets = {target.vitals.id: target for target in reversed(list(_targets(facts)))}
-    with ThreadPoolExecutor(len(targets) or 1, thread_name_prefix="backstay-vitals") as pool:
-        found = list(pool.map(lambda target: _with_reading(target, facts, clock), reversed(targets.values())))
+    with ThreadPoolExecutor(2 * len(targets), thread_name_prefix="backstay-vitals") as pool:
+        of_hosts = pool.map(with_known_values(lambda target: _with_host(target.vitals, facts, host)), targets)
+        targets = list(pool.map(lambda target: _with_reading(target, facts, clock), targets))
 
-        def observe(seconds: float) -> list[Vitals]:
-            return list(pool.map(lambda target: _observed(target, seconds, facts, host, clock), found))
+        def observe(seconds: float) -> list[_Target]:
+            return list(pool.map(lambda target: _observed(target, seconds, facts, host, clock), targets))
 
-        members = observe(GLANCE_SECONDS if any(_has_had_delays(target.vitals) for target in found) else 0)
-        if any(map(_is_delayed, members)):
-            members = observe(WATCH_SECONDS)
+        is_alone_and_quiet = len(targets) == 1 and not _has_had_delays(targets[0].vitals)
+        targets = list(map(_joined, observe(0 if is_alone_and_quiet else GLANCE_SECONDS), of_hosts))
+        if _is_suspect([target.vitals for target in targets], facts):
+            targets = observe(WATCH_SECONDS)
+    members = [target.vitals for target in targets]
     if any(map(_is_defragmented, members)):
-        members = [replace(member, observation=Observation()) for member in members]
-    return tuple(_with_host(member, facts, host) if member.is_local else member for member in members)
+        return tuple(replace(member, observation=Observation()) for member in members)
+    return tuple(members)
+
+
+def _joined(target: _Target, of_host: Vitals) -> _Target:
+    vitals = replace(target.vitals, log=of_host.log, log_command=of_host.log_command, pressure=of_host.pressure)
+    return target._replace(vitals=vitals)
+
+
+def _is_suspect(members: Sequence[Vitals], facts: Facts) -> bool:
+    """A glance can fall between two pauses, so any recent trace counts too."""
+    recent = [replace(member, periods=tuple(member.last_hour)) for member in members]
+    has_slow_link = any(period.gain.slow_round_trips for member in recent for period in member.periods)
+    was_late = facts.live is not None and facts.live.was_late
+    return was_late or has_slow_link or any(map(_is_delayed, members)) or bool(find_ailments(recent))
 
 
 def _targets(facts: Facts) -> Iterator[_Target]:
@@ -84,7 +104,7 @@ def _targets(facts: Facts) -> Iterator[_Target]:
     )
     heartbeat = facts.flags.get("heartbeat-interval", "")
     for health, status in facts.live.statuses:
-        if (member := listed.get(status.header.member_id)) is None or status.is_learner:
+        if (member := listed.get(status.header.member_id)) is None or status.is_learner or not status.leader:
             continue
         is_asked_here = etcd is not None and share_an_endpoint([str(health.endpoint)], etcd.client_urls)
         has_own_address = not set(member.peer_urls).isdisjoint(urls_of(facts.flags, ADVERTISED))
@@ -121,9 +141,10 @@ def _read_metrics(target: _Target, clock: Clock) -> Reading | None:
     return None
 
 
-def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: Clock) -> Vitals:
+def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: Clock) -> _Target:
     """Time two kinds of request again and again. Without `seconds`, once."""
-    member, answers, reads = target.vitals, list[float](), list[float]()
+    member = target.vitals
+    answers, reads = list(member.observation.answers), list(member.observation.reads)
     pids = [process.pid for process in facts.etcd_processes if member.is_local]
     waited, begun = kernel_load.processor_wait_seconds(host, pids), time.monotonic()
     with Client(target.options) as client:
@@ -139,7 +160,7 @@ def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: 
     if seconds and (reading := _read_metrics(target, clock)) is not None:
         observation = replace(observation, period=period_until(reading, member.reading))
         member = replace(member, reading=reading)
-    return replace(member, observation=observation, now=clock.now().timestamp())
+    return target._replace(vitals=replace(member, observation=observation, now=clock.now().timestamp()))
 
 
 def _seconds_of(request: Callable[[], object]) -> float:
@@ -175,9 +196,9 @@ def _is_defragmented(member: Vitals) -> bool:
 
 def _with_host(member: Vitals, facts: Facts, host: Host) -> Vitals:
     """Add what only the member's own host knows."""
-    member = replace(member, pressure=kernel_load.pressure_text(host))
-    if (etcd := facts.installation) is None:
+    if not member.is_local or (etcd := facts.installation) is None:
         return member
+    member = replace(member, pressure=kernel_load.pressure_text(host))
     found = Probes().start("etcd's log", lambda: _with_log(member, etcd, facts, host), calls_program=True).result()
     return member if isinstance(found, Unknown) else found
 
@@ -188,7 +209,7 @@ def _with_log(member: Vitals, etcd: Installation, facts: Facts, host: Host) -> V
     for lines in (LOG_LINES, MOST_LOG_LINES):
         if (tail := Members(host).of_installation(etcd).read_log(etcd, lines)) is None:
             return member
-        log = read_events(tail.lines, since, member.now + _ANSWER_SECONDS, restarts=tail.restarts)
+        log = read_events(tail.lines, since, member.now + _CLOCK_SECONDS, restarts=tail.restarts)
         if log.begins <= since:
             break
     command = service.etcd_log(replace(facts, log=parse_log(tail.place, ())))

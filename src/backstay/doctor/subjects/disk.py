@@ -9,6 +9,7 @@ from backstay.doctor import service
 from backstay.doctor.facts import ClosedPath, Facts
 from backstay.doctor.repairs.steps import MakeDirectory, Repair, SetAccess, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
+from backstay.doctor.vitals.history import forecast
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
 from backstay.errors.unknown import known
@@ -60,7 +61,7 @@ DISK_FULL = declare(
 DISK_LOW = declare(
     "disk-low",
     Severity.WARNING,
-    "The disk with etcd's data is nearly full. When it is full, etcd stops.",
+    "The disk with etcd's data is nearly full, or fills quickly. When it is full, etcd stops.",
     "make room on this file system, or enlarge it",
 )
 DISK_READ_ONLY = declare(
@@ -212,9 +213,11 @@ def space(facts: Facts) -> Iterator[Finding]:
         subject = f"data directory {facts.data_dir}" if disk == facts.data_disk else "write-ahead log"
         if disk.is_read_only:
             yield DISK_READ_ONLY.at(subject, f"{disk.mount_point} ({disk.file_system}) is read-only")
-        if disk.available < max(FULL_BYTES, LOW_SHARE * disk.total):
+        if (trend := _forecast(disk, facts)) or disk.available < max(FULL_BYTES, LOW_SHARE * disk.total):
             left = f"{size_text(disk.available)} of {size_text(disk.total)} left on {disk.mount_point}"
-            yield (DISK_FULL if disk.available < FULL_BYTES else DISK_LOW).at(subject, left)
+            yield (DISK_FULL if disk.available < FULL_BYTES else DISK_LOW).at(
+                subject, "; ".join(filter(None, (left, trend)))
+            )
         if disk.inodes_total and disk.inodes_available < max(FEWEST_INODES, INODES_LOW_SHARE * disk.inodes_total):
             left = f"{disk.inodes_available} of {disk.inodes_total} inodes left on {disk.mount_point}"
             yield (INODES_GONE if disk.inodes_available < FEWEST_INODES else INODES_LOW).at(subject, left)
@@ -272,6 +275,11 @@ def largest_directories(facts: Facts) -> Command:
     """Show what fills the disk under the data or the log."""
     full = min(facts.disks, key=lambda disk: disk.available, default=None)
     return suggest(READ_ONLY, "sudo du -xh -d 3 {} | sort -h | tail -20", _mount_point(full))
+
+
+def _forecast(disk: DiskSpace, facts: Facts) -> str:
+    samples = (sample for sample in (*facts.samples, facts.sample) if disk.mount_point in sample.free_bytes)
+    return forecast([(sample.time, sample.free_bytes[disk.mount_point] - FULL_BYTES) for sample in samples])
 
 
 def _most_files(facts: Facts) -> Command:

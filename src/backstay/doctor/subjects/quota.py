@@ -9,6 +9,7 @@ from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Compact, Defragment, Repair
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects.quorum import ALARM_CORRUPT
+from backstay.doctor.vitals.history import forecast
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import Unknown, known
@@ -102,7 +103,7 @@ def quota(facts: Facts) -> Iterator[Finding]:
             yield FRAGMENTED.at(subject, f"only {size_text(in_use)} of {size_text(size)} are in use")
         if limit and limit > LARGEST_SENSIBLE_QUOTA:
             yield QUOTA_LARGE.at(subject, f"the quota is {size_text(limit)}")
-    yield from _forecast(facts)
+    yield from list(_forecast_by_samples(facts)) or _forecast_by_backups(facts)
     if not isinstance(facts.hashes, Unknown) and facts.hashes:
         lag = (facts.revision or 0) - max(0, *(hashed.compact_revision for hashed in facts.hashes.values()))
         if lag > STALLED_REVISIONS:
@@ -202,7 +203,20 @@ def _sizes(facts: Facts) -> Iterator[tuple[str, int, int, int | None]]:
         yield f"database {stored.path}", found.data_size, found.reachable_pages * found.page_size, limit
 
 
-def _forecast(facts: Facts) -> Iterator[Finding]:
+def _forecast_by_samples(facts: Facts) -> Iterator[Finding]:
+    """For the member with the least room."""
+    if free := facts.sample.free_quota:
+        member = min(free, key=free.__getitem__)
+        samples = (sample for sample in (*facts.samples, facts.sample) if member in sample.free_quota)
+        if trend := forecast([(sample.time, sample.free_quota[member]) for sample in samples]):
+            yield QUOTA_FORECAST.at(
+                "the database",
+                f"{size_text(free[member])} of its quota are left; {trend}",
+                remedy=advice(QUOTA_LOW.remedy),
+            )
+
+
+def _forecast_by_backups(facts: Facts) -> Iterator[Finding]:
     """Assume that the database grows as fast as between the oldest and the newest backup."""
     files = [backup for backup in facts.own_backups if not backup.problem]
     if facts.installation is None or not (limit := quota_in(facts.flags)) or not files:

@@ -237,6 +237,8 @@ def _symptoms(members: Sequence[Vitals]) -> Ailment | None:
     present, elections = list(_present_symptoms(members)), _elections(members, settled)
 
     signs = [*present, *([f"{counted(elections, 'election')} in the last hour"] if elections else [])]
+    if (pause := max((pause for one in members for pause in one.observation.pauses), default=0)) >= 2 * STALL_SECONDS:
+        signs.append(f"a member left doctor waiting for {pause:.1f} s")
     if failing:
         failed = counted(sum(period.gain.failed_writes for period in failing), "failed write")
         signs.append(f"{failed} since {clock_text(min(period.start for period in failing))}")

@@ -62,6 +62,8 @@ class Reading:
     is_defragmenting: bool = False
     database_bytes: int = 0
     quota_bytes: int = 0
+    connected: tuple[str, ...] = ()
+    """The ids of the members to which it has a connection."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,4 +122,7 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
         is_defragmenting=bool(metrics.count("etcd_disk_defrag_inflight")),
         database_bytes=metrics.count("etcd_mvcc_db_total_size_in_bytes"),
         quota_bytes=max(0, metrics.count("etcd_server_quota_backend_bytes")),
+        connected=tuple(
+            labels.get("Remote", "") for labels, is_up in metrics.samples("etcd_network_active_peers") if is_up
+        ),
     )

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
 from statistics import median
@@ -15,13 +16,17 @@ from statistics import median
 from backstay.doctor.vitals.ailments import slow_syncs
 from backstay.doctor.vitals.counters import Period, Reading, period_until
 from backstay.doctor.vitals.member import HOUR
+from backstay.text.times import age_text, moment_text
 from backstay.text.typed_json import from_json
 
 KEPT_SECONDS = 48 * HOUR
+FORECAST_SECONDS = 72 * HOUR
+"""Long enough for a weekend."""
 MOST_SAMPLES = 150
 
-_TREND_SPANS = (HOUR, 6 * HOUR, 24 * HOUR, KEPT_SECONDS)
-_TREND_PARTS = 3
+_SPACING_SECONDS = 240
+_TRENDS = ((HOUR, 3), (6 * HOUR, 3), (24 * HOUR, 3), (KEPT_SECONDS, 2))
+"""The spans in which a trend is looked for, and the number of their parts. The last one finds what is added once a day."""
 _FORESIGHT = 8
 """A trend is believed for this many times as long as it has lasted."""
 
@@ -34,13 +39,27 @@ class Sample:
     readings: Mapping[str, Reading] = field(default_factory=dict)
     free_bytes: Mapping[str, int] = field(default_factory=dict)
 
+    @property
+    def free_quota(self) -> dict[str, int]:
+        """The bytes by which the database of each member may still grow."""
+        limited = ((member, reading) for member, reading in self.readings.items() if reading.quota_bytes)
+        return {member: reading.quota_bytes - reading.database_bytes for member, reading in limited}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sighting:
+    """When a trouble was seen first, and last."""
+
+    first: float
+    last: float
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WatchHistory:
-    """The `samples`, oldest first, and the time since which each present trouble has been seen."""
+    """The `samples`, oldest first, and the present troubles by their code and subject."""
 
     samples: tuple[Sample, ...] = ()
-    first_seen: Mapping[str, float] = field(default_factory=dict)
+    sightings: Mapping[str, Sighting] = field(default_factory=dict)
 
 
 def history_file(state: Path, cluster: str) -> Path:
@@ -58,6 +77,8 @@ def read_history(file: Path) -> WatchHistory:
 
 def with_sample(samples: Sequence[Sample], new: Sample) -> tuple[Sample, ...]:
     """All samples of the last hour. Of the older ones, one an hour stays, and those before and after a stall."""
+    if samples and 0 <= new.time - samples[-1].time < _SPACING_SECONDS:
+        return tuple(samples)  # more periods would make one stall look like several
     recent = [*(sample for sample in samples if 0 < new.time - sample.time <= KEPT_SECONDS), new]
     hourly = {sample.time // HOUR: sample.time for sample in reversed(recent)}
     needed = {*hourly.values(), *(sample.time for sample in recent if new.time - sample.time <= HOUR)}
@@ -75,21 +96,24 @@ def periods_of(samples: Sequence[Sample], member_id: str, latest: Reading) -> It
         earlier = reading
 
 
-def seconds_until_full(room: Sequence[tuple[float, int]]) -> float | None:
-    """When no room will be left, by the free bytes at several times up to now; None unless they shrink steadily.
+def forecast(room: Sequence[tuple[float, int]]) -> str:
+    """When no room will be left, by the free bytes at several times up to now; "" unless that is soon.
 
     They must have shrunk in each part of the time, at a similar rate. So one large file is no trend.
     """
     now, left = room[-1]
-    for span in _TREND_SPANS:
+    for span, parts in _TRENDS:
         points = [(time, free) for time, free in dict(room).items() if 0 <= now - time <= span]
-        if len(points) <= _TREND_PARTS or (lasted := now - points[0][0]) < span / 2:
+        if len(points) <= parts or (lasted := now - points[0][0]) < span / 2:
             continue
-        marks = [points[part * (len(points) - 1) // _TREND_PARTS] for part in range(_TREND_PARTS + 1)]
+        marks = [points[part * (len(points) - 1) // parts] for part in range(parts + 1)]
         rates = [(before - after) / (end - start) for (start, before), (end, after) in pairwise(marks)]
-        if min(rates) > max(rates) / 4 > 0 and 0 < (seconds := left / median(rates)) <= _FORESIGHT * lasted:
-            return seconds
-    return None
+        if min(rates) > max(rates) / 4 > 0 and 0 < (seconds := left / median(rates)) <= min(
+            _FORESIGHT * lasted, FORECAST_SECONDS
+        ):
+            full, today = (datetime.fromtimestamp(time, UTC) for time in (now + seconds, now))
+            return f"at this rate it is full in about {age_text(full - today)}, on {moment_text(full, today)} UTC"
+    return ""
 
 
 def _has_stall(before: Sample, after: Sample) -> bool:

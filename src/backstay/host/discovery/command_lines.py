@@ -11,7 +11,7 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 
-from backstay.host.interface import PROXY_COMMANDS
+from backstay.host.interface import is_proxy
 
 _QUOTE = "[\"']"
 _VARIABLE = re.compile(r"\$\{(\w+)(?::?-([^}]*))?\}|\$\((\w+)\)|\$(\w+)")
@@ -35,8 +35,7 @@ def arguments_of(program: str, words: Sequence[str]) -> list[str] | None:
         return served
     for index, word in enumerate(words):
         if posixpath.basename(word) == program and " " not in word and not _is_value(words, index):
-            arguments = list(words[index + 1 :])
-            return None if arguments and arguments[0] in PROXY_COMMANDS else arguments
+            return None if is_proxy(words) else list(words[index + 1 :])
     for word in words:
         if (found := _in_script(program, word)) is not None:
             return found

@@ -16,6 +16,7 @@ from backstay.host.discovery.container_network import seen_from_host
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind
 from backstay.host.discovery.pod_manifest import Container, Mount, list_of, mapping_of, version_of
+from backstay.host.interface import is_proxy
 
 _SETTINGS = "config.v2.json"
 _OF_KUBELET = "k8s_"
@@ -160,9 +161,9 @@ def _runs_etcd(files: HostFiles, path: str) -> bool:
     except (OSError, ValueError):
         return False
     image = posixpath.basename(container.image).partition(":")[0]
-    return not container.name.startswith(_OF_KUBELET) and (
-        image.endswith("etcd") or container.arguments_of("etcd") is not None
-    )
+    if container.name.startswith(_OF_KUBELET) or is_proxy(container.words):
+        return False
+    return image.endswith("etcd") or container.arguments_of("etcd") is not None
 
 
 def _read(files: HostFiles, path: str) -> Mapping[str, object]:

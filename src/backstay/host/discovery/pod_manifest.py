@@ -14,6 +14,7 @@ from typing import NamedTuple
 from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import command_lines
 from backstay.host.discovery.installation import CONTROL_PLANE
+from backstay.host.interface import is_proxy
 from backstay.runtime.quick_dataclass import dataclass
 
 EMPTY = "the file is empty"
@@ -88,7 +89,8 @@ class Pod:
     @property
     def programs(self) -> frozenset[str]:
         """The names of the containers and of the programs that they start, also through a shell."""
-        names = {name for container in self.containers for name in (container.name, container.program) if name}
+        containers = (container for container in self.containers if not is_proxy(container.words))
+        names = {name for container in containers for name in (container.name, container.program) if name}
         return frozenset(names.union(name for name in CONTROL_PLANE if any(map(_starts(name), self.containers))))
 
 

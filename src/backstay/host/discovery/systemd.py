@@ -21,6 +21,7 @@ from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind, K0sController
 from backstay.host.discovery.pod_manifest import Container, version_of
 from backstay.host.discovery.static_pod import describe_api_server
+from backstay.host.interface import is_proxy
 
 UNIT = "etcd.service"
 SETTINGS_FILES = (
@@ -49,7 +50,7 @@ def units_of_etcd(files: HostFiles) -> list[str]:
             found.append(path)
     if not found and files.is_file(INIT_SCRIPT):
         found.append(INIT_SCRIPT)
-    return found
+    return [path for path in found if not _runs_proxy(files, path)]
 
 
 def read_unit(files: HostFiles, host_path: str) -> Installation:
@@ -116,6 +117,13 @@ def read_api_server_unit(files: HostFiles, host_path: str) -> Installation:
     service = systemd_unit.read_service(files, host_path)
     found = describe_api_server(files, host_path, service.arguments_of("kube-apiserver") or ())
     return replace(found, sources=tuple(map(files.path, service.files)))
+
+
+def _runs_proxy(files: HostFiles, path: str) -> bool:
+    try:
+        return is_proxy(systemd_unit.read_service(files, path).words)
+    except (OSError, ValueError):
+        return False
 
 
 def _runs_etcd(files: HostFiles, path: str) -> bool:

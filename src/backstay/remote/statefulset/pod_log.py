@@ -21,7 +21,7 @@ _ORDERLY_STATUSES = (0, 143)
 def read_pod_log(statefulset: StatefulSet, pod: str, now: float) -> RecentLog | None:
     """None if this user may not read the log, and the status of the pod shows no crash either."""
     query = f"container={statefulset.container['name']}&timestamps=true&tailLines={_LINES}"
-    status, lines = statefulset.status_in(statefulset.pod(pod)), []
+    status, lines = statefulset.status_in(statefulset.pod(pod)), list[str]()
     restarts = status.get("restartCount", 0)
     for previous in ("true", "false") if restarts else ("false",):
         with contextlib.suppress(BackstayError):

@@ -1,0 +1,70 @@
+"""The few facts that the watch of `run` needs. Unlike `gather`, it reads no data, and asks for no hash."""
+
+from __future__ import annotations
+
+import os
+import re
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.cluster.certificates.inspect import CertificatePaths, read
+from backstay.doctor.facts import Facts, LiveFacts
+from backstay.doctor.probes import machine, members, vitals
+from backstay.doctor.vitals.history import Sample
+from backstay.errors import BackstayError
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint, share_an_endpoint
+from backstay.etcd.health import EndpointHealth
+from backstay.etcd.messages.results import Alarm, AlarmType
+from backstay.host import Host
+from backstay.host.discovery import Installation, discover
+from backstay.host.discovery.urls import ADVERTISED, host_of, urls_of
+from backstay.https.loopback import is_loopback
+from backstay.runtime.clock import Clock
+from backstay.text.values import MemberId
+
+_ALARM = re.compile(r"(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)")
+
+
+def gather_for_watch(options: ConnectionOptions, samples: tuple[Sample, ...], host: Host, clock: Clock) -> Facts:
+    """The facts about the cluster at `options`, and about this host if it runs one of the members."""
+    urls = [str(endpoint) for endpoint in options.endpoints]
+    live, found = members.ask(options, clock, _statuses), discover(host.root, endpoints=urls)
+    facts = Facts(clock.now(), host.root, options=options, live=live, samples=samples)
+    installations = found.found or machine.started_by_hand(host)
+    if etcd := next((etcd for etcd in installations if _is_member(etcd, urls, live)), None):
+        facts = machine.with_installation(facts, replace(found, chosen=etcd), host, clock, stands_by=False)
+        # A pod may see etcd's manifest, but not its data. The disk of the nearest parent would be the pod's own.
+        data, log = (
+            host.disk(path) if path and os.path.exists(path) else None for path in (etcd.data_dir, etcd.wal_dir)
+        )
+        facts = replace(facts, data_disk=data, wal_disk=log, certificates=machine.certificates_of(facts))
+    used = {"CA": options.credentials.cacert, "client certificate of this tool": options.credentials.cert}
+    seen = {certificate.path for certificate in facts.certificates}
+    own = (read(CertificatePaths(what, Path(file))) for what, file in used.items() if file and Path(file) not in seen)
+    return replace(facts, certificates=(*facts.certificates, *own), vitals=vitals.take_vitals(facts, host, clock))
+
+
+def _is_member(etcd: Installation, urls: list[str], live: LiveFacts) -> bool:
+    """This host may back up a remote cluster, and run an etcd of another one."""
+    listed = {url for member in live.members for url in member.peer_urls if not is_loopback(host_of(url))}
+    is_listed = not listed.isdisjoint(urls_of(etcd.flags, ADVERTISED))
+    return etcd.data_dir is not None and (is_listed or share_an_endpoint(urls, etcd.client_urls))
+
+
+def _statuses(options: ConnectionOptions, clock: Clock) -> tuple[EndpointHealth, ...]:
+    """The alarms come from the status, because etcd writes a request for their list into its log."""
+
+    def status_of(endpoint: Endpoint) -> EndpointHealth:
+        try:
+            with Client(options.only(endpoint), clock=clock) as client:
+                status = client.maintenance.status()
+        except BackstayError as problem:
+            return EndpointHealth(endpoint, problem=problem)
+        raised = _ALARM.findall("\n".join(status.errors))
+        alarms = (Alarm(MemberId(int(member or 0)), AlarmType.__members__.get(kind, -1)) for member, kind in raised)
+        return EndpointHealth(endpoint, status, tuple(alarms))
+
+    with ThreadPoolExecutor(len(options.endpoints), thread_name_prefix="backstay-status") as pool:
+        return tuple(pool.map(status_of, options.endpoints))

@@ -1,0 +1,111 @@
+"""What `run` reports about etcd between the backups: those of doctor's findings that announce an outage. Pure.
+
+Nobody has asked, so the watch is more patient than `doctor`. A reboot or one stall wakes nobody.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from backstay.doctor.facts import Facts
+from backstay.doctor.subjects import disk, quorum, quota, stalls, tls
+from backstay.doctor.vitals.ailments import Course, find_ailments
+from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_sample
+from backstay.doctor.vitals.member import HOUR
+from backstay.errors.findings import Finding, FindingKind
+from backstay.text.values import hex_id
+
+ABSENCE_SECONDS = 15 * 60
+"""Longer than a reboot."""
+STALL_SECONDS = 4 * 60
+"""A stall that has not repeated itself must be there at two looks."""
+SETTLING_SECONDS = 6 * HOUR
+"""The free room moves up and down. Unless somebody makes room, a warning about it ends only after so long."""
+
+_MORE_ROOM = 1.1
+
+
+def _codes(*kinds: FindingKind) -> frozenset[str]:
+    return frozenset(kind.code for kind in kinds)
+
+
+# Not `disk-read-only`: the sandbox of the unit makes every disk look so.
+_OF_HOST = _codes(
+    *(disk.DISK_LOW, disk.DISK_FULL, disk.INODES_LOW, disk.INODES_GONE),
+    *(tls.CERTIFICATE_EXPIRES_SOON, tls.CERTIFICATE_EXPIRES_NOW, tls.CERTIFICATE_EXPIRED),
+)
+_OF_DATABASE = _codes(
+    *(quota.QUOTA_LOW, quota.QUOTA_EXCEEDED, quota.QUOTA_FORECAST),
+    *(quota.ALARM_NOSPACE, quota.ALARM_UNKNOWN, quorum.ALARM_CORRUPT),
+)
+
+
+class Outcome(NamedTuple):
+    """The `findings` that deserve an alert. What was reported with a code in `undecided` is not known to be over."""
+
+    findings: tuple[Finding, ...]
+    undecided: frozenset[str]
+    history: WatchHistory
+
+
+def judge(facts: Facts, history: WatchHistory) -> Outcome:
+    """The outcome of one look, after the looks in `history`."""
+    now, sample = facts.now.timestamp(), facts.sample
+    findings, sightings = [], {}
+    for finding, patience in _troubles(facts):
+        key = f"{finding.code} {finding.subject}"
+        first = min(now, history.sightings[key].first) if key in history.sightings else now
+        sightings[key] = Sighting(first=first, last=now)
+        if now - first >= patience:
+            findings.append(finding)
+    settling = dict(_settling(history, sample))
+    undecided = {key.partition(" ")[0] for key in (*settling, *sightings)}
+    if facts.live is None or not facts.live.statuses:
+        undecided |= _OF_DATABASE | _codes(quorum.MEMBER_UNREACHABLE, *stalls.KINDS.values())
+    return Outcome(
+        findings=tuple(sorted(findings, key=lambda finding: -finding.severity)),
+        undecided=frozenset(undecided - {finding.code for finding in findings}),
+        history=WatchHistory(samples=with_sample(history.samples, sample), sightings=settling | sightings),
+    )
+
+
+def _troubles(facts: Facts) -> Iterator[tuple[Finding, float]]:
+    """Each finding, with the seconds for which it must last."""
+    for check in (disk.space, quota.quota, quota.alarms, tls.certificates):
+        yield from ((finding, 0) for finding in check.examine(facts) if finding.code in _OF_HOST | _OF_DATABASE)
+    yield from ((finding, ABSENCE_SECONDS) for finding in _absences(facts))
+    for ailment in find_ailments(facts.vitals):
+        if ailment.course is not Course.OVER:
+            yield stalls.finding_of(ailment), 0 if ailment.course is Course.REPEATED else STALL_SECONDS
+
+
+def _absences(facts: Facts) -> Iterator[Finding]:
+    """A member that does not answer this host is not away as long as the others are connected to it."""
+    if facts.live is None:
+        return
+    answering = {hex_id(status.header.member_id) for _, status in facts.live.statuses}
+    wanted = quorum.NO_LEADER if answering else quorum.MEMBER_UNREACHABLE
+    yield from (finding for finding in quorum.members.examine(facts) if finding.code == wanted.code)
+    readings = [member.reading for member in facts.vitals if member.reading is not None]
+    present = answering.union(*(reading.connected for reading in readings))
+    for member in facts.live.members if readings else ():
+        if hex_id(member.member_id) not in present and not member.is_learner:
+            name = member.name or hex_id(member.member_id)
+            yield quorum.MEMBER_UNREACHABLE.at(f"member {name}", "it answers neither this host nor the other members")
+
+
+def _settling(history: WatchHistory, sample: Sample) -> Iterator[tuple[str, Sighting]]:
+    """The recent warnings about room, if there is hardly more room now."""
+    for before in history.samples[-1:]:
+        is_tight = {
+            disk.DISK_LOW.code: not _has_grown(before.free_bytes, sample.free_bytes),
+            quota.QUOTA_FORECAST.code: not _has_grown(before.free_quota, sample.free_quota),
+        }
+        for key, seen in history.sightings.items():
+            if is_tight.get(key.partition(" ")[0]) and 0 <= sample.time - seen.last < SETTLING_SECONDS:
+                yield key, seen
+
+
+def _has_grown(before: Mapping[str, int], now: Mapping[str, int]) -> bool:
+    return any(free > _MORE_ROOM * before.get(place, 0) for place, free in now.items())

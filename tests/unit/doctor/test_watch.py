@@ -1,0 +1,138 @@
+"""The watch of `run` over hours and days: what deserves an alert, when it begins, and when it ends."""
+
+from __future__ import annotations
+
+import json
+import random
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from backstay import errors
+from backstay.doctor.facts import Facts
+from backstay.doctor.vitals.ailments import find_ailments
+from backstay.doctor.vitals.counters import Counters, Reading
+from backstay.doctor.vitals.history import MOST_SAMPLES, Sample, WatchHistory, periods_of, read_history, with_sample
+from backstay.doctor.watch import judge
+from backstay.text.typed_json import to_json
+from tests.support.incidents.doctor_triggers import TRIGGERS
+from tests.support.incidents.vital_signs import MONTH, TIME, gained
+from tests.unit.doctor.healthy import DISK, GIBIBYTE, NOW, facts, health, live, member
+
+DAY = 24 * 60
+GOLDEN = Path(__file__).parents[2] / "data" / "etcd_history.json"
+
+
+def alerts(world: Callable[[int], Facts], minutes: Iterable[int]) -> dict[int, dict[str, str]]:
+    """The minutes at which the open troubles change, with the evidence for each code."""
+    history, told, changes = WatchHistory(), dict[str, str](), {}
+    for minute in minutes:
+        outcome = judge(replace(world(minute), now=NOW + timedelta(minutes=minute), samples=history.samples), history)
+        present = {code: told[code] for code in told.keys() & outcome.undecided}
+        present |= {finding.code: finding.evidence for finding in outcome.findings}
+        if present.keys() != told.keys():
+            changes[minute] = present
+        history, told = outcome.history, present
+    return changes
+
+
+def with_free(gibibytes: float) -> Facts:
+    return facts(data_disk=replace(DISK, available=int(gibibytes * GIBIBYTE)))
+
+
+def with_reading(**changes: object) -> Facts:
+    own = gained({}, {})[1]
+    return facts(vitals=(replace(own, reading=replace(own.reading, **changes)),))
+
+
+@pytest.mark.parametrize("step", [5, 60, 6 * 60, DAY], ids=lambda step: f"every {step} min")
+def test_a_disk_that_fills_over_three_days_gets_one_alert_at_least_a_day_before(step: int) -> None:
+    noise = random.Random(step)
+    told = alerts(lambda at: with_free(60 - 20 * (at - at % step) / DAY + noise.random() / 10), range(0, 3 * DAY, 15))
+    ((minute, troubles),) = told.items()
+    assert minute <= 2 * DAY
+    assert "at this rate it is full in about" in troubles["disk-low"]
+
+
+def test_a_quota_that_fills_steadily_is_told_with_its_time() -> None:
+    told = alerts(lambda at: with_reading(quota_bytes=2 * DAY << 20, database_bytes=at << 20), range(0, DAY, 30))
+    ((_, troubles),) = told.items()
+    assert troubles["quota-forecast"].endswith("on 22 Nov 18:30 UTC")
+
+
+@pytest.mark.parametrize(
+    "free",
+    [lambda at: 60 - 40 * (at > DAY), lambda at: 60 - 5 * (at % DAY) / DAY, lambda at: 60 - at / DAY],
+    ids=["one large file", "a log that is rotated", "slow growth"],
+)
+def test_the_ordinary_life_of_a_disk_is_silent(free: Callable[[int], float]) -> None:
+    assert alerts(lambda at: with_free(free(at)), range(0, 3 * DAY, 20)) == {}
+
+
+def test_a_disk_at_the_limit_gets_one_alert_which_ends_as_soon_as_there_is_room() -> None:
+    assert list(alerts(lambda at: with_free(50 if at >= 100 else 9.9 + at % 10 / 25), range(0, 200, 5))) == [0, 100]
+
+
+def test_the_sandbox_of_the_unit_is_no_read_only_disk() -> None:
+    assert alerts(lambda at: TRIGGERS["disk-read-only"](), range(0, 60, 5)) == {}
+
+
+@pytest.mark.parametrize(
+    "code", ["quota-low", "alarm-nospace", "inodes-low", "certificate-expires-soon", "etcd-crashes"]
+)
+def test_what_announces_an_outage_is_told_at_once(code: str) -> None:
+    assert code in alerts(lambda at: TRIGGERS[code](), [0])[0]
+
+
+@pytest.mark.parametrize(("away", "expected"), [(0, []), (11, []), (30, [15, 30])])
+def test_a_member_is_missed_only_if_the_others_miss_it_for_longer_than_a_reboot(away: int, expected: list[int]) -> None:
+    def world(minute: int) -> Facts:
+        listed = live([health()], (member(2), member(3, name="cp3")))
+        return replace(with_reading(connected=() if minute < away else ("3",)), live=listed)
+
+    assert list(alerts(world, range(0, 60, 5))) == expected
+
+
+def test_an_alarm_does_not_end_because_etcd_stops_answering() -> None:
+    silent = facts(live=live([replace(health(), status=None, problem=errors.DEADLINE_EXCEEDED.error("no answer"))]))
+    told = alerts(lambda at: silent if at else TRIGGERS["alarm-nospace"](), range(0, 30, 5))
+    assert {at: sorted(codes) for at, codes in told.items()} == {
+        0: ["alarm-nospace"],
+        20: ["alarm-nospace", "member-unreachable"],
+    }
+
+
+@pytest.mark.parametrize(("lasts", "expected"), [(1, []), (20, [5, 20])])
+def test_one_stall_wakes_nobody(lasts: int, expected: list[int]) -> None:
+    assert list(alerts(lambda at: TRIGGERS["slow-disk"]() if at < lasts else facts(), range(0, 40, 5))) == expected
+
+
+def sampled(counters: Callable[[int], Counters], minutes: range) -> tuple[Sample, ...]:
+    samples: tuple[Sample, ...] = ()
+    for minute in minutes:
+        reading = Reading(time=TIME + 60 * minute, started=TIME - MONTH, counters=counters(minute))
+        samples = with_sample(samples, Sample(time=reading.time, readings={"1": reading}))
+    return samples
+
+
+def test_the_history_dates_the_stall_of_last_night_and_its_backup() -> None:
+    after = Counters(syncs=900, syncs_over_1s=2, snapshots=1)
+    samples = sampled(lambda at: after if at > -500 else Counters(), range(-600, 1, 5))
+    (own,) = gained({})
+    (found,) = find_ailments([replace(own, periods=tuple(periods_of(samples, "1", samples[-1].readings["1"])))])
+    assert found.evidence == "etcd stalled between 10:10 and 10:15 UTC; a backup of cp1 ran in these minutes"
+
+
+def test_the_history_stays_small_even_if_etcd_always_stalls() -> None:
+    samples = sampled(lambda at: Counters(failed_writes=at), range(0, 1000, 5))
+    assert (len(samples), samples[0].time) == (MOST_SAMPLES, TIME)
+
+
+def test_the_stored_history_stays_readable_and_a_damaged_one_is_empty(tmp_path: Path) -> None:
+    assert to_json(read_history(GOLDEN)) == json.loads(GOLDEN.read_text())
+    for damaged in ("", "[]", '{"samples": [{}]}', GOLDEN.read_text()[:99]):
+        (tmp_path / "file").write_text(damaged)
+        assert read_history(tmp_path / "file") == WatchHistory()
