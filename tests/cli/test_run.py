@@ -244,6 +244,7 @@ def test_run_stays_and_keeps_the_promise_by_itself(host: Host, monkeypatch: pyte
             raise KeyboardInterrupt
 
     monkeypatch.setattr(SystemClock, "sleep", sleep)
+    monkeypatch.setattr("backstay.daemon.single_run.SingleRun._watch_etcd", lambda *_: None)  # it sleeps too
     said = host.say("run", "--cluster", "eu", status=130)
     assert looks == [60.0] * 3
     assert said.count("saved to") == 1, "it speaks when there is something to say"

@@ -50,7 +50,7 @@ SET_UP = (
     "config init --cluster payments-fra --to mnt/backups --to mnt/nas --schedule 02:00 --timezone UTC --keep-daily 30"
 )
 PIPE = "pipe"
-DOCTOR = "doctor --skip clock,space,exposure,backups,releases"
+DOCTOR = "doctor --skip clock,space,exposure,backups,releases,stalls"
 """These checks judge the machine that runs the tests, or the calendar."""
 KEY = "-i usb/operator.key"
 

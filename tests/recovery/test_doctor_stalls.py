@@ -101,7 +101,7 @@ def test_ordinary_life_gets_no_warning(tmp_path: Path) -> None:
                 client.maintenance.defragment()
         with cluster.slow_disk("cp2", 0.03):
             said = with_hosts(cluster, "cp1")
-    assert (said["cause"], said["unread"]) == ("none", [])
+    assert (said["cause"], said["unread"]) == ("none", []), said["sentence"]
 
 
 def test_the_crashes_of_a_pod_are_read_through_the_api_server(tmp_path: Path) -> None:

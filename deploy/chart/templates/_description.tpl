@@ -105,7 +105,7 @@ Each definition returns JSON.
 {{- if ge $rpo 240 -}}
   {{- /* A run starts so early that it ends within the RPO: it may take ten minutes, and start a minute late. */ -}}
   {{- $interval := min $every (sub $rpo 11) | int -}}
-  {{- range list 2 3 4 5 6 10 -}}
+  {{- range list 2 3 4 5 -}}
     {{- if le (mul . (div (add $interval . -1) .)) (add $interval 1) }}{{ $minutes = . }}{{ end -}}
   {{- end -}}
 {{- end -}}

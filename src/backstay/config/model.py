@@ -77,6 +77,8 @@ class Cluster:
     """Whether a person keeps the keys of the cluster outside the backups."""
     given_up: tuple[str, ...] = ()
     """The keys of etcd whose values need not decrypt, and the files that a backup need not have."""
+    watch: bool = True
+    """Whether `run` also watches the health of etcd."""
 
     @property
     def places(self) -> Mapping[str, str]:

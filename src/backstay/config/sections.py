@@ -51,7 +51,7 @@ _REPOSITORY: Keys = {
 }  # fmt: skip
 _CLUSTER_KEYS = (
     "endpoints", "tier", "repositories", "cacert", "cert", "key", "user", "site", "companions", "companion_recipients",
-    "keys_elsewhere", "given_up", "maintain", "max_key_loss",
+    "keys_elsewhere", "given_up", "maintain", "max_key_loss", "watch",
 )  # fmt: skip
 _KEYS = {"": _SECTIONS, "tiers": tuple(_TIER), "repositories": tuple(_REPOSITORY), "clusters": _CLUSTER_KEYS}
 """The known keys of each section."""
@@ -189,6 +189,7 @@ class DocumentReader:
             "given_up": values.given_up,
             "maintain": values.flag,
             "max_key_loss": values.share,
+            "watch": values.flag,
         }
         fields = self.keys(path, table, keys, required=("endpoints", "tier", "repositories"))
         for given, other in (("cert", "key"), ("key", "cert")):

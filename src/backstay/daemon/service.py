@@ -29,11 +29,13 @@ def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Repo
 
     try:
         with _only_one(options.cluster, options.access), Archives(reporter, clock, scale=options.scale) as archives:
-            SingleRun(options, reporter).work(show, archives)
+            run = SingleRun(options, reporter)
+            run.work(show, archives)
             while True:
-                clock.sleep(_LOOK_SECONDS / options.scale)
+                clock.sleep(max(1, _LOOK_SECONDS - run.watch_seconds) / options.scale)
                 try:
-                    SingleRun(options, reporter).work(show_work, archives)
+                    run = SingleRun(options, reporter)
+                    run.work(show_work, archives)
                 except Exception as defect:  # any error: the command must survive one failed check
                     problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                     reporter.warn(

@@ -13,10 +13,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.backups.agent.alerts import MAINTENANCE, open_problems, sent_alerts
+from backstay.backups.agent.alerts import MAINTENANCE, open_problems, read_etcd_health, sent_alerts
 from backstay.backups.agent.journal import RunJournal, RunMemory
 from backstay.backups.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
-from backstay.backups.agent.metrics import AGENT, LAST_SUCCESS, MAINTAINER, exposition, samples, trouble_samples
+from backstay.backups.agent.metrics import (
+    AGENT,
+    LAST_SUCCESS,
+    MAINTAINER,
+    etcd_samples,
+    exposition,
+    samples,
+    trouble_samples,
+)
 from backstay.backups.agent.metrics_export import push, series_beside, write_textfile
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.own_maintenance import is_due, maintain_own
@@ -36,13 +44,14 @@ from backstay.config.objectives import promise_of
 from backstay.config.parser import load
 from backstay.daemon.alerts import Alerts, archive_alarm, tell_invalid_configuration
 from backstay.daemon.archive_threads import Archives
+from backstay.daemon.etcd_watch import EtcdWatch
 from backstay.daemon.signing_keys import signing_keys
 from backstay.daemon.verdict import RunVerdict
 from backstay.durable import LocalDisk, remove_leftovers
 from backstay.errors import ExitStatus
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
-from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.recovery.login import configured_connection
@@ -121,6 +130,7 @@ class SingleRun:
         self._verdict = RunVerdict(cluster, self._promise, file, access.state_directory, self._alerts)
         self._restored: RestoredPoint | None = None
         self._status = ExitStatus.OK
+        self.watch_seconds = 0.0
 
     def plan(self) -> AgentPlan | dict[str, bool]:
         """The plan of an agent. That of a maintainer says for each copy whether it would rebuild the newest backup."""
@@ -147,6 +157,7 @@ class SingleRun:
                 self._alerts.end_archive_troubles()
             status = _worse(report.exit_status, self._status)
             show(RunResult(report=report, role=role, restored=self._restored, status=status))
+            self._watch_etcd(memory, role)
             self._publish_metrics(memory, role)
             return _worse(_worse(report.exit_status, self._status), self._alerts.status)
 
@@ -175,7 +186,9 @@ class SingleRun:
             yield
         except errors.BackstayError as problem:
             if problem.kind is not errors.RUN_AT_WORK:
-                self._publish_metrics(self._journal.load(), MAINTAINER if self._access.is_given else AGENT)
+                memory, role = self._journal.load(), MAINTAINER if self._access.is_given else AGENT
+                self._watch_etcd(memory, role)
+                self._publish_metrics(memory, role)
             raise
 
     @contextmanager
@@ -221,10 +234,11 @@ class SingleRun:
         drill = _drill_with(self._options.etcd, self._cluster, self._access, wiring.tools)
         return replace(wiring, tools=replace(wiring.tools, drill=drill)).copies(self._cluster, self._promise)
 
+    def _connection(self) -> ConnectionSettings:
+        return configured_connection(self._cluster, self._options.connection, self._access.environment)
+
     def _reach(self) -> ConnectionOptions:
-        environment = self._access.environment
-        connection = configured_connection(self._cluster, self._options.connection, environment)
-        return reach(self._options.ask_password(connection), root=host_root(environment)).options
+        return reach(self._options.ask_password(self._connection()), root=host_root(self._access.environment)).options
 
     @contextmanager
     def _read_cluster(self, options: ConnectionOptions, tools: Tools) -> Iterator[ReadCluster]:
@@ -324,6 +338,21 @@ class SingleRun:
             archives.keep(name, copies, self._reach, state, tell)
         self._alerts.tell_stalled_archive(lambda: stalled_archives(state, name, copies, self._clock.now()))
 
+    def _watch_etcd(self, memory: RunMemory, role: str) -> None:
+        """The watch never asks for a password."""
+        if role != AGENT:
+            return
+        root, begun = host_root(self._access.environment), self._clock.monotonic()
+        EtcdWatch(
+            cluster=self._cluster,
+            reach=lambda: reach(password_required(self._connection()), root=root).options,
+            state=self._access.state_directory,
+            root=root,
+            alerts=Alerts(self._configuration, self._cluster.name, self._access, self._reporter),
+            clock=self._clock,
+        ).keep(at_once=self._options.is_test or self._options.is_requested, is_outage_told=bool(memory.source_problem))
+        self.watch_seconds = self._clock.monotonic() - begun
+
     def _save_memory(self, memory: RunMemory, before: RunMemory) -> RunMemory:
         with self._as_warning("the results of this run could not be saved in the state directory of this host: "):
             memory = self._journal.save(memory, before)
@@ -337,6 +366,7 @@ class SingleRun:
         measured = list(samples(self._promise, storages, memory, self._clock.now(), role, archives))
         if role == AGENT:
             measured += trouble_samples(name, self._verdict.trouble_labels(memory))
+            measured += etcd_samples(name, read_etcd_health(state, name) if self._cluster.watch else None)
         else:  # a maintainer reaches no verdict; that of the agent has what it finds in the repositories
             problems = open_problems(state, name, (MAINTENANCE,))
             measured += trouble_samples(name, ((problem.copy, problem.code) for problem in problems))

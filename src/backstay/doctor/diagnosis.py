@@ -252,7 +252,7 @@ def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended:
 
 def _by_rule(rule: Rule, proof: Finding, findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     kind = next(kind for kind in rule.proven_by if kind.code == proof.code)
-    summary = rule.summary(facts) if rule.summary is not None else kind.meaning.partition(". ")[0].rstrip(".")
+    summary = rule.summary(facts) if rule.summary is not None else kind.headline
     if facts.open_recovery == "--resume" and rule is not installation.recovery_open:
         summary += advice(". Afterwards, run `sudo backstay recover --resume`")
     diagnosis = Diagnosis(rule.cause, summary, findings, proof)

@@ -33,6 +33,11 @@ class FindingKind:
     meaning: str
     remedy: str
 
+    @property
+    def headline(self) -> str:
+        """The first sentence of the meaning, without its full stop."""
+        return self.meaning.partition(". ")[0].rstrip(".")
+
     def at(self, subject: str, evidence: str, *, offset: int | None = None, remedy: str = "") -> Finding:
         """This finding about `subject`, with the observed facts as `evidence`."""
         return Finding(self.code, self.severity, subject, evidence, remedy or advice(self.remedy), offset)

@@ -159,7 +159,7 @@ def service(host: Host, story: Starts) -> None:
 
     def sleep(_: SystemClock, seconds: float) -> None:
         try:
-            if seconds == 60:
+            if seconds > 25:  # a minute, less the time of the watch
                 next(story)
         except (StopIteration, AssertionError) as end:
             failures.append(end)

@@ -24,6 +24,7 @@ from backstay import errors
 from backstay.backups.agent.alert_delivery import send
 from backstay.backups.agent.alert_formats import Message
 from backstay.backups.agent.alert_receivers import Receiver, Service
+from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import Disk, rewrite
 from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
@@ -111,6 +112,15 @@ VERDICT = Topic(
     left_to_others=REMIND_AFTER,
     ok_text="On {}, the repositories no longer show the trouble of the last message.\n",
 )
+ETCD = Topic(
+    name="BackstayEtcdAtRisk",
+    failing="The etcd of {} needs attention",
+    ok="The trouble with the etcd of {} is over",
+    ok_text="On {}, backstay no longer reports a trouble of etcd.\n",
+)
+"""Not among the `TOPICS`, which are about backups."""
+_ETCD_FILE = "etcd-alert"
+"""Without the prefix: 0.6.0 would take it for a trouble, which it could never end."""
 # Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
 _FILES = {
     BACKUPS: "agent",
@@ -161,15 +171,17 @@ def due_message(
     is_known = set(trouble.codes) == set(last.codes)
     if is_known and last.time is not None and timedelta(0) <= now - last.time < remind_after:
         return None
-    look = suggest(OWN, "backstay status --cluster {}", cluster)
+    look = f"The state of all repositories: {suggest(OWN, 'backstay status --cluster {}', cluster)}"
+    if topic is ETCD:
+        look = f"For a diagnosis, on a host of etcd: {suggest(OWN, 'sudo backstay doctor')}"
     where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
-    text = "\n".join([where, *map(str, trouble.problems), "", f"The state of all repositories: {look}", ""])
+    text = "\n".join([where, *map(str, trouble.problems), "", look, ""])
     return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
 
 
 def alert_file(state: Path, cluster: str, topic: Topic) -> Path:
     """The file of a topic, below the state directory."""
-    return state / "clusters" / cluster / f"{FILE_PREFIX}{_FILES[topic]}"
+    return state / "clusters" / cluster / (_ETCD_FILE if topic is ETCD else f"{FILE_PREFIX}{_FILES[topic]}")
 
 
 def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiver) -> Path:
@@ -184,6 +196,12 @@ def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Pr
     return [problem for topic in topics for problem in read_alert(alert_file(state, cluster, topic)).present.problems]
 
 
+def read_etcd_health(state: Path, cluster: str) -> EtcdHealth | None:
+    """None if no run on this host has looked at the etcd of `cluster`."""
+    last = read_alert(alert_file(state, cluster, ETCD))
+    return EtcdHealth(checked=last.checked, problems=last.present.problems) if last.checked is not None else None
+
+
 def sent_alerts(state: Path, cluster: str) -> list[str]:
     """The alerts that this host has sent and not ended, in the form in which hosts compare them."""
     return [f"{topic.name} {code}" for topic in TOPICS for code in read_alert(alert_file(state, cluster, topic)).codes]
@@ -191,7 +209,11 @@ def sent_alerts(state: Path, cluster: str) -> list[str]:
 
 def has_trouble(directory: Path) -> bool:
     """Whether the last message of any topic in the `directory` of a cluster was about a trouble."""
-    return any(read_alert(file).codes for file in directory.glob(f"{FILE_PREFIX}*"))
+    return any(read_alert(file).codes for file in _alert_files(directory))
+
+
+def _alert_files(directory: Path) -> list[Path]:
+    return [*directory.glob(f"{FILE_PREFIX}*"), directory / _ETCD_FILE]
 
 
 class Alarm:
@@ -221,7 +243,7 @@ class Alarm:
             before,
             present=present,
             since=since,
-            checked=now if self._topic.patience else None,
+            checked=now if self._topic.patience or self._topic is ETCD else None,
             is_sent_elsewhere=since is not None
             and all(f"{self._topic.name} {code}" in sent_elsewhere for code in present.codes),
         )
@@ -255,7 +277,7 @@ class Alarm:
         is_early = state.since is not None and (state.checked or now) - state.since < self._topic.patience
         if message is None or (is_early and not state.codes):
             return False
-        others = (file for file in self._file.parent.glob(f"{FILE_PREFIX}*") if file != self._file)
+        others = (file for file in _alert_files(self._file.parent) if file != self._file)
         is_last = is_alone and not any(read_alert(file).codes for file in others)
         _log.info("sending the alert %r to %s", message.subject, self._receiver)
         send(self._receiver, replace(message, is_last=is_last), environment)

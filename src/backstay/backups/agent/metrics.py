@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.scheduler import plans_of
@@ -126,6 +127,12 @@ TROUBLE = Metric(
     "1 for each trouble that `backstay status` shows. `code` names the finding; the error behind it, if any, has a series too.",
     ("cluster", "copy", "code"),
 )
+ETCD_CHECKED = Metric(
+    "backstay_etcd_checked_timestamp_seconds", "When `run` last looked at the health of etcd.", _CLUSTER
+)
+ETCD_TROUBLE = Metric(
+    "backstay_etcd_trouble", "1 for each trouble of etcd itself, such as a disk that fills.", ("cluster", "code")
+)
 
 METRICS = (
     RPO_PROMISED,
@@ -148,6 +155,8 @@ METRICS = (
     ARCHIVE_WAITING,
     ARCHIVE_HOLES,
     TROUBLE,
+    ETCD_CHECKED,
+    ETCD_TROUBLE,
 )
 
 
@@ -217,6 +226,13 @@ def trouble_samples(cluster: str, labels: Iterable[tuple[str, str]]) -> list[Sam
     return [Sample(TROUBLE, (cluster, copy, code), 1.0) for copy, code in dict.fromkeys(labels)]
 
 
+def etcd_samples(cluster: str, health: EtcdHealth | None) -> Iterator[Sample]:
+    """The samples about etcd itself; none if this host does not watch it."""
+    if health is not None:
+        yield Sample(ETCD_CHECKED, (cluster,), health.checked.timestamp())
+        yield from (Sample(ETCD_TROUBLE, (cluster, problem.code), 1.0) for problem in health.problems)
+
+
 def status_samples(status: ClusterStatus) -> Iterator[Sample]:
     """The samples that the repositories alone show, for a host that only watches them."""
     return (replace(sample, config=status.config) for sample in _status_samples(status))
@@ -243,6 +259,7 @@ def _status_samples(status: ClusterStatus) -> Iterator[Sample]:
         if state.archived is not None:
             yield Sample(ARCHIVED, labels, state.archived.timestamp())
     yield from trouble_samples(status.cluster, trouble_labels(status))
+    yield from etcd_samples(status.cluster, status.etcd)
 
 
 def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> str:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent.destination import POINTS_DISPUTED, CopyState, Verified
+from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.last_assessments import assessment_findings, describe_newest
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
@@ -305,6 +306,8 @@ class ClusterStatus:
     """The configuration file of this cluster, if another file in the same list has a cluster of the same name."""
     assessed: str = ""
     """What was found about the last backup, as a sentence; empty without a backup."""
+    etcd: EtcdHealth | None = None
+    """None unless this host watches the etcd of the cluster."""
 
     @property
     def label(self) -> str:

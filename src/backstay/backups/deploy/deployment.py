@@ -111,10 +111,10 @@ def outermost(paths: Iterable[PurePosixPath]) -> tuple[PurePosixPath, ...]:
 
 _MINUTE = timedelta(minutes=1)
 _GENEROUS_RPO = timedelta(hours=4)
-_OF_AN_HOUR = (10, 6, 5, 4, 3, 2, 1)
+_OF_AN_HOUR = (5, 4, 3, 2, 1)
 """The possible numbers of minutes between two checks.
 
-Each divides an hour, so that all checks are equally far apart. None is above ten, because a failed run must be repeated soon.
+Each divides an hour, so that all checks are equally far apart. None is above five, because a run also watches etcd.
 """
 
 

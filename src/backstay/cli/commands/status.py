@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from backstay.backups.agent.destination import Verified
+from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.status import ClusterStatus, CopyStatus, worst_status
 from backstay.backups.agent.status_summary import worst_first
 from backstay.cli.options.repository import RepositoryCall, repository_command
@@ -113,6 +114,7 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         "missing": list(cluster.missing),
         "copies": [_copy_plain(copy) for copy in cluster.copies],
         "findings": findings_plain(cluster.findings),
+        "etcd": None if cluster.etcd is None else _etcd_plain(cluster.etcd),
         "exit_status": int(cluster.exit_status),
     }
 
@@ -127,6 +129,15 @@ def verified_plain(verified: Verified | None) -> dict[str, Plain] | None:
         "time": time_plain(verified.time),
         "engine": verified.engine,
         "seconds": verified.seconds,
+    }
+
+
+def _etcd_plain(health: EtcdHealth) -> dict[str, Plain]:
+    return {
+        "checked": time_plain(health.checked),
+        "problems": [
+            {"code": one.code, "evidence": one.evidence, "remedy": str(one.remedy)} for one in health.problems
+        ],
     }
 
 

@@ -54,7 +54,7 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
 def warning_text(warning: Finding) -> str:
     """What a warning means, with its evidence."""
     kind = catalogue().get(warning.code)
-    return f"{kind.meaning.partition('. ')[0].rstrip('.')} ({warning.sentence})" if kind else warning.sentence
+    return f"{kind.headline} ({warning.sentence})" if kind else warning.sentence
 
 
 def background_lines(background: Background) -> Iterator[str]:

@@ -28,7 +28,8 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
     """One cluster in full, or one line for each of several. With `verbose`, all in full, and with every finding."""
     ordered = worst_first(clusters)
     if len(ordered) > 1 and not verbose:
-        return _overview(ordered)
+        of_etcd = (f"{cluster.label}: {line}" for cluster in ordered for line in list(_etcd_lines(cluster))[:1])
+        return "\n\n".join((_overview(ordered), *(paragraph(printable(line)) for line in of_etcd)))
     return "\n\n".join(_cluster_text(cluster, verbose=verbose) for cluster in ordered) or "No backups yet."
 
 
@@ -79,6 +80,7 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     problems = cluster.troubles
     parts = [
         "\n".join(paragraph(printable(line)) for line in _verdict(cluster, problems)),
+        "\n".join(paragraph(printable(line)) for line in _etcd_lines(cluster)),
         pairs(list(_facts(cluster))),
         columns(_HEADER, [_row(copy, verbose=verbose) for copy in cluster.copies]),
     ]
@@ -111,6 +113,12 @@ def _verdict(cluster: ClusterStatus, problems: Sequence[Finding]) -> Iterator[st
     yield f"OK: the last backup is {age} old.{unchecked}"
 
 
+def _etcd_lines(cluster: ClusterStatus) -> Iterator[str]:
+    if cluster.etcd is not None and cluster.etcd.problems:
+        yield from (f"ETCD: {problem.evidence} [{problem.code}]" for problem in cluster.etcd.problems)
+        yield f"NEXT: on a host of etcd, run `{suggest(OWN, 'sudo backstay doctor')}`"
+
+
 def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     yield "Cluster", cluster.label
     if cluster.retired is None:
@@ -127,6 +135,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     if cluster.promised is not None:
         start = "as soon as `backstay run` starts" if cluster.next_start is None else moment(cluster.next_start)
         yield "Next backup", "a backup is being made now" if cluster.is_running else start
+    if cluster.etcd is not None:
+        yield "etcd", cluster.etcd.summary(cluster.now)
 
 
 def _at_risk(cluster: ClusterStatus) -> str:

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from typing import NamedTuple
 
 from backstay.doctor import service
@@ -63,7 +64,9 @@ def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
     if not targets:
         return ()
     with ThreadPoolExecutor(2 * len(targets), thread_name_prefix="backstay-vitals") as pool:
-        of_hosts = pool.map(with_known_values(lambda target: _with_host(target.vitals, facts, host)), targets)
+        of_hosts = pool.map(
+            with_known_values(partial(_with_host, facts=facts, host=host)), [one.vitals for one in targets]
+        )
         targets = list(pool.map(lambda target: _with_reading(target, facts, clock), targets))
 
         def observe(seconds: float) -> list[_Target]:
@@ -210,9 +213,10 @@ def _with_log(member: Vitals, etcd: Installation, facts: Facts, host: Host) -> V
         if (tail := Members(host).of_installation(etcd).read_log(etcd, lines)) is None:
             return member
         log = read_events(tail.lines, since, member.now + _CLOCK_SECONDS, restarts=tail.restarts)
+        place = tail.place
         if log.begins <= since:
             break
-    command = service.etcd_log(replace(facts, log=parse_log(tail.place, ())))
+    command = service.etcd_log(replace(facts, log=parse_log(place, ())))
     return replace(member, log=_with_kernel_reasons(log, host), log_command=str(command))
 
 

@@ -15,6 +15,7 @@ from backstay.backups.create.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
 from backstay.doctor.probes.machine import started_by_hand, unmanaged_etcd
+from backstay.doctor.vitals.history import history_file, read_history
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
@@ -112,6 +113,7 @@ def search_for(
         remembered_members=remembered_members(remembered),
         former_members=former_members(remembered),
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
+        samples=read_history(history_file(access.state_directory, cluster.name)).samples if cluster else (),
         read_breaks=partial(_proven_breaks, cluster, access, host) if cluster else tuple,
         read_released=partial(_ask_copies, cluster, access, host, methodcaller("released")) if cluster else tuple,
         counts_since=partial(_counts_since, cluster, access, host),

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
+from backstay.backups.agent.alerts import read_etcd_health
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.backups.agent.objectives import Promised
@@ -123,7 +124,8 @@ def cluster_status(
         reports=read_reports(wiring.access.state_directory, cluster.name),
         is_running=is_running,
     )
-    return replace(judge(cluster.name, promise, statuses, now, next_start, host), config=wiring.config)
+    etcd = read_etcd_health(wiring.access.state_directory, cluster.name) if cluster.watch else None
+    return replace(judge(cluster.name, promise, statuses, now, next_start, host), config=wiring.config, etcd=etcd)
 
 
 def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:

@@ -26,7 +26,7 @@ def test_only_generous_tiers_are_looked_at_seldom() -> None:
         tier = BUILT_IN[name]
         return minutes_between_looks(usual_interval(tier.every.length, tier.rpo.length), tier.rpo.length)
 
-    assert [minutes(name) for name in ("critical", "production", "staging", "development")] == [1, 1, 10, 10]
+    assert [minutes(name) for name in ("critical", "production", "staging", "development")] == [1, 1, 5, 5]
 
 
 def test_cron_and_systemd_say_the_same() -> None:

@@ -32,6 +32,12 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: a promise does not hold: {{ $labels.code }} {{ $labels.copy }}"
           description: "`backstay status --cluster '{{ $labels.cluster }}'` has the details and the next step."
+      - alert: BackstayEtcdTrouble
+        expr: max by (cluster, config, code) (backstay_etcd_trouble) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: etcd needs attention: {{ $labels.code }}"
+          description: "`backstay status --cluster '{{ $labels.cluster }}'` has the details and the next step."
       - alert: BackstaySilent
         expr: absent(backstay_last_run_timestamp_seconds)
         for: 15m

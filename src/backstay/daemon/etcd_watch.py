@@ -1,0 +1,99 @@
+"""Looks at etcd after the backups of a run, about every five minutes, and sends the alert that is due.
+
+It holds no lock, has a deadline, and raises nothing, so that no backup waits for it or fails because of it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import timedelta
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent.alerts import ETCD, read_etcd_health
+from backstay.backups.agent.problems import Problem, Trouble
+from backstay.config.model import Cluster
+from backstay.daemon.alerts import Alerts
+from backstay.durable import LocalDisk, rewrite
+from backstay.errors.findings import Finding, catalogue
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.runtime.clock import Clock
+from backstay.runtime.workers import ThreadedWorkers
+
+_log = logging.getLogger(__name__)
+
+INTERVAL = timedelta(minutes=4, seconds=30)
+"""A little less than five minutes, so that a timer with that period never comes too early."""
+INTERVAL_IN_TROUBLE = timedelta(seconds=45)
+DEADLINE_SECONDS = 30.0
+
+_UNSAVED_SECONDS = 3600
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EtcdWatch:
+    """`root` is that of the host. `alerts` are its own, because an unsent one must not change the exit status of the run."""
+
+    cluster: Cluster
+    reach: Callable[[], ConnectionOptions]
+    state: Path
+    root: Path
+    alerts: Alerts
+    clock: Clock
+
+    def keep(self, *, at_once: bool, is_outage_told: bool) -> None:
+        """Look if it is time. `is_outage_told`: a failed backup has already said that etcd does not answer."""
+        last = read_etcd_health(self.state, self.cluster.name)
+        told = last.problems if last is not None else ()
+        interval = INTERVAL_IN_TROUBLE if told else INTERVAL
+        if not self.cluster.watch:
+            self.alerts.tell(ETCD, Trouble() if told else None)
+        elif at_once or last is None or not timedelta() <= self.clock.now() - last.checked < interval:
+            (found,) = (
+                ThreadedWorkers().work({"watch": lambda: self._look(told, is_outage_told)}, DEADLINE_SECONDS).values()
+            )
+            if isinstance(found, errors.BackstayError):
+                _log.info("etcd could not be examined: %s", found)
+            elif found is not None:
+                self.alerts.tell(ETCD, found)
+
+    def _look(self, told: tuple[Problem, ...], is_outage_told: bool) -> Trouble | None:
+        # Most runs have nothing to do, and doctor is slow to import.
+        from backstay.doctor.probes.watch import gather_for_watch
+        from backstay.doctor.subjects.quorum import MEMBER_UNREACHABLE
+        from backstay.doctor.vitals.history import history_file, read_history
+        from backstay.doctor.watch import judge
+        from backstay.host import LocalHost
+        from backstay.text.typed_json import to_json
+
+        history = read_history(file := history_file(self.state, self.cluster.name))
+        outcome = judge(gather_for_watch(self.reach(), history.samples, LocalHost(self.root), self.clock), history)
+        try:
+            rewrite(LocalDisk(), file, json.dumps(to_json(outcome.history)).encode(), mode=0o600)
+        except errors.BackstayError:
+            if not self._take_hourly_turn(file.with_suffix(".unsaved")):
+                return None
+        left_out = {MEMBER_UNREACHABLE.code} - {problem.code for problem in told} if is_outage_told else set()
+        codes = {finding.code for finding in outcome.findings} - left_out
+        found = (_problem_of([finding for finding in outcome.findings if finding.code == code]) for code in codes)
+        return Trouble.of((*found, *(problem for problem in told if problem.code in outcome.undecided)))
+
+    def _take_hourly_turn(self, mark: Path) -> bool:
+        """On a full disk, no run can note that the alert was sent, so each would repeat it. An empty file needs no space."""
+        with contextlib.suppress(OSError):
+            if mark.exists() and abs(self.clock.now().timestamp() - mark.stat().st_mtime) < _UNSAVED_SECONDS:
+                return False
+            mark.touch()
+        return True
+
+
+def _problem_of(alike: list[Finding]) -> Problem:
+    """One problem for all findings of a kind: the certificates of a host usually end on the same day."""
+    first, *others = alike
+    more = f"; and {len(others)} more" if others else ""
+    evidence = f"{catalogue()[first.code].headline} ({first.sentence}{more})"
+    return Problem(code=first.code, evidence=evidence, remedy=first.remedy)

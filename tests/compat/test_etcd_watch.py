@@ -1,0 +1,99 @@
+"""`run` watches a real etcd: the alert begins, is shown everywhere, and ends, and the backups are not affected."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from backstay import errors
+from backstay.host import LocalHost
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.unit.doctor.healthy import DISK
+
+GATHER = "backstay.doctor.probes.watch.gather_for_watch"
+
+
+@pytest.fixture
+def host(tmp_path: Path, etcd_peer: Peer, capsys: pytest.CaptureFixture[str]) -> Iterator[ProtectedHost]:
+    """It has a quota of 2 MB, and a disk with room. Its alerts go into a file."""
+    plane = ControlPlane(tmp_path / "root", etcd_peer)
+    plane.write_manifest("etcd", plane.etcd_command("--quota-backend-bytes=2000000"))
+    with plane, mock.patch.object(LocalHost, "disk", return_value=DISK):
+        plane.wait_ready()
+        host = ProtectedHost(plane, tmp_path / "backups", capsys)
+        host.configure(archives=False)
+        host.config.write_text(f'{host.config.read_text()}companions = ["kubeadm"]\n')
+        host.environment["BACKSTAY_ALERT"] = f"/bin/sh -c '/bin/cat >> {host.place}/alerts'"
+        alerts_of_run(host)
+        yield host
+
+
+def alerts_of_run(host: ProtectedHost, option: str = "--now") -> str:
+    (host.place / "alerts").write_text("")
+    assert host.run("run", option, "--metrics-file", host.place / "metrics") == 0, host.out + host.err
+    return (host.place / "alerts").read_text()
+
+
+def with_little_room() -> contextlib.AbstractContextManager[object]:
+    return mock.patch.object(LocalHost, "disk", return_value=replace(DISK, available=DISK.total // 20))
+
+
+def test_an_alarm_is_told_once_is_shown_everywhere_and_ends_with_its_repair(host: ProtectedHost) -> None:
+    before = host.run("status")
+    with host.plane.client() as client, pytest.raises(errors.BackstayError):
+        for _ in range(500):
+            client.kv.put(b"/large", os.urandom(100_000))
+    assert "[alarm-nospace]" in alerts_of_run(host)
+    assert 'backstay_etcd_trouble{cluster="payments",code="alarm-nospace"} 1' in (host.place / "metrics").read_text()
+    assert alerts_of_run(host) == ""
+    assert host.run("status") == before
+    assert "ETCD: etcd refuses new data" in host.out
+    host.run("doctor", "--only", "quota,alarms", "--fix", "--yes")
+    assert "no longer reports" in alerts_of_run(host)
+    assert "backstay_etcd_trouble" not in (host.place / "metrics").read_text()
+
+
+def test_a_run_without_work_looks_only_when_it_is_time_and_adds_nothing_to_etcds_log(host: ProtectedHost) -> None:
+    with host.plane.client() as client, with_little_room():
+        index = client.maintenance.status().raft_index
+        assert alerts_of_run(host, "--once") == ""
+        (host.place / "state/clusters/payments/etcd-alert").unlink()
+        assert "[disk-low]" in alerts_of_run(host, "--once")
+        assert client.maintenance.status().raft_index == index
+
+
+def test_neither_a_defect_of_the_watch_nor_its_unsent_alert_fails_the_run(host: ProtectedHost) -> None:
+    with mock.patch(GATHER, side_effect=ZeroDivisionError):
+        assert alerts_of_run(host) == ""
+    host.environment["BACKSTAY_ALERT"] = "/bin/false"
+    with with_little_room():
+        alerts_of_run(host)
+    assert "the alert was not sent" in host.err
+
+
+def test_a_full_state_directory_does_not_repeat_the_alert_with_each_run(host: ProtectedHost) -> None:
+    full = mock.Mock(side_effect=errors.UNEXPECTED.error("no space left on device"))
+    with (
+        with_little_room(),
+        mock.patch("backstay.daemon.etcd_watch.rewrite", full),
+        mock.patch("backstay.backups.agent.alerts.rewrite", full),
+    ):
+        assert ["[disk-low]" in alerts_of_run(host) for _ in range(2)] == [True, False]
+
+
+def test_one_setting_ends_the_watch_and_its_alert(host: ProtectedHost) -> None:
+    with with_little_room():
+        assert "[disk-low]" in alerts_of_run(host)
+    host.config.write_text(host.config.read_text() + "watch = false\n")
+    with mock.patch(GATHER) as gather:
+        assert "no longer reports" in alerts_of_run(host)
+    gather.assert_not_called()
+    assert "backstay_etcd" not in (host.place / "metrics").read_text()
