@@ -1,14 +1,15 @@
 """`backstay recover`: restore the control plane of this host, or undo an earlier restore. The cluster may have several hosts.
 
-This module reads the arguments. `conversation` shows the plan, asks, and shows the report. `backstay.recover` does the work.
+`request` parses the options. `prompts` shows the plan, asks, and shows the report. `backstay.recover` does the work.
 """
 
 from __future__ import annotations
 
 import sys
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -17,6 +18,15 @@ from backstay.cli import invocation
 from backstay.cli.commands.recover.distributions import carries_out, needs_all_controllers, prepare_file, prepare_join
 from backstay.cli.commands.recover.prompts import Conversation
 from backstay.cli.commands.recover.reports import source_text
+from backstay.cli.commands.recover.request import (
+    Look,
+    NewData,
+    RecoverRequest,
+    Resume,
+    Rollback,
+    StandBy,
+    parse_request,
+)
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.shared import switch_option
@@ -27,12 +37,12 @@ from backstay.durable import LocalDisk
 from backstay.errors.known_values import selecting
 from backstay.errors.suggest import advice
 from backstay.host import LocalHost
-from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, look, parse_survivor
+from backstay.host.discovery import EtcdHost
+from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, look
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
 from backstay.recover.host.new_host import is_new
 from backstay.recover.lock import refuse_other_administrator
-from backstay.recover.votes import Answers
 from backstay.resolve.clusters import host_root
 from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.recovery.host import RecoveryHost
@@ -182,33 +192,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 )
 @source_options
 def command(
-    call: Call,
-    *,
-    host_names: str | None,
-    statefulset: Target | None,
-    source: str | None,
-    roll_forward: bool,
-    join: str | None,
-    stand_by: bool,
-    looks: bool,
-    leave_name: str | None,
-    resume: bool,
-    rollback: bool,
-    before: str,
-    founder: str,
-    replaces: str,
-    gone: tuple[str, ...],
-    seen: tuple[str, ...],
-    whom: str | None,
-    applies: bool,
-    plan_only: bool,
-    etcd: Path | None,
-    data_dir: Path | None,
-    cluster_name: str,
-    lease: str | None,
-    skip_hash_check: bool,
-    skip_preflight: bool,
-    sources: Sources,
+    call: Call, *, host_names: str | None, statefulset: Target | None, plan_only: bool, sources: Sources, **options: Any
 ) -> int | None:
     """Restore the control plane of this host, whose etcd is a static pod (kubeadm), a systemd unit, a container or a part of k0s.
 
@@ -228,95 +212,66 @@ def command(
 
     If the cluster runs and only some objects are gone, use `backstay kube restore`: it keeps all later changes.
     """
-    _refuse_empty({"--from": source, "--join": join, "--leave": leave_name})
-    others = {
-        "--join": join,
-        "--leave": leave_name,
-        "--stand-by": stand_by,
-        "--look": looks,
-        "--resume": resume,
-        "--rollback": rollback,
-    }
-    _refuse_contradictions({"--from": source and not join, **others})
-    founds = not any(others.values())
-    _refuse_strays("--from", source, {"--roll-forward": roll_forward})
-    _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster, "--lease": lease})
-    _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
-    has_others = founds or stand_by or rollback or resume
-    _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--seen": seen})
-    _refuse_strays("--from, --join, --stand-by, --resume, --rollback, or alone", has_others or join, {"--gone": gone})
-    _refuse_strays("--stand-by, --from, or alone", stand_by or founds or source, {"--for": whom})
-    _refuse_contradictions({"--for": whom, "--apply": applies})
-    _refuse_strays("--rollback", rollback, {"--before": before})
     call.dry_run = call.dry_run or plan_only
     if host_names is not None or statefulset is not None:
-        from backstay.cli.commands.recover.hosts import ClusterOptions, recover_hosts
+        from backstay.cli.commands.recover.hosts import recover_hosts
 
-        asked = ClusterOptions(
-            host_names=host_names or "",
-            statefulset=statefulset,
-            request=SourceRequest(source or "", sources, roll_forward),
-            gone=gone,
-            cluster_name=cluster_name,
-            data_dir=data_dir,
-            skip_hash_check=skip_hash_check,
-            skip_preflight=skip_preflight,
-            keeps_leases=lease == "keep",
-        )
-        return recover_hosts(call, asked, resume=resume, rollback=rollback)
-    environment = call.environment
-    host, clock = LocalHost(host_root(environment)), call.clock
-    if not call.dry_run and not looks:
+        return recover_hosts(call, statefulset or host_names or "", {**options, "sources": sources})
+    return _recover_this_host(call, parse_request(sources=sources, **options))
+
+
+def _recover_this_host(call: Call, request: RecoverRequest) -> int | None:
+    host, mode = LocalHost(host_root(call.environment)), request.mode
+    if not call.dry_run and not isinstance(mode, Look):
         refuse_other_administrator(host)
         invocation.current().log.keep(host.path(SYSTEM_STATE), "recover")
     progress = call.reporting.watch()
-    tools = RecoveryTools(host, LocalDisk(), clock, progress, skip_preflight=skip_preflight, data_dir=data_dir)
-    here = RecoveryHost.open(tools, sources, call.reporting)
-    found = here.discover()
-    conversation = Conversation(call, here, cluster_name)
-    is_repeated = (founds or join) and not (call.yes or call.dry_run) and sys.stdin.isatty()
-    if (resume or is_repeated) and conversation.watch():
-        return None
-    if join and not is_new(found):
-        _refuse_contradictions({"--from": source, "--join": join})
-    distribution = _distribution(whom) if whom and not stand_by else distribution_of(found)
-    survivors = tuple(map(parse_survivor, seen))
-    answers = Answers(survivors, gone)
-    request = SourceRequest(source or "", here.sources, roll_forward)
-    options = RecoverOptions(
-        Path(source or ""), skip_hash_check=skip_hash_check, gone=gone, seen=survivors, keeps_leases=lease == "keep"
+    tools = RecoveryTools(
+        host, LocalDisk(), call.clock, progress, skip_preflight=request.skip_preflight, data_dir=request.data_dir
     )
+    here = RecoveryHost.open(tools, request.source.sources, call.reporting)
+    found = here.discover()
+    conversation = Conversation(call, here, request.cluster_name)
+    is_repeated = isinstance(mode, NewData) and not (call.yes or call.dry_run) and sys.stdin.isatty()
+    if (isinstance(mode, Resume) or is_repeated) and conversation.watch():
+        return None
     with ExitStack() as ending:
         ending.callback(progress.finish)
         ending.enter_context(selecting(found.selector if found.is_selected else ""))
-        if founds and not (source or sources.at or seen) and here.recovery.stopped() is None:
-            join = here.url_to_join(prints_steps=distribution is not None)
-        if distribution is Distribution.K0S and (stand_by or leave_name):
-            raise needs_all_controllers("--stand-by and --leave do not work with k0s")
-        if distribution is not None and (founds or join) and not whom:
-            is_join = join is not None
-            distribution = (
-                None if carries_out(call, here, distribution, applies=applies, is_join=is_join) else distribution
-            )
-        if join is not None and distribution is not None:
-            return prepare_join(call, distribution, join, here, LocalDisk())
-        if join is not None:
-            return conversation.join(JoinOptions(url=join, founder=founder, replaces=replaces, gone=gone), request)
-        if founds and distribution is not None:
-            return _prepare(conversation, distribution, here.options(options), request)
-        if founds:
-            return conversation.bootstrap(options, request, etcd)
-        if resume and not call.dry_run:
-            return conversation.carry_out(lambda: here.recovery.resume(answers))
-        if resume:
-            conversation.show_open_recovery()
-        elif rollback:
-            conversation.roll_back(before, answers)
-        elif looks:
-            _look(call, here)
-        else:
-            conversation.stand_by(leave_name or "", whom or "", answers)
+        match mode:
+            case NewData():
+                return _replace_data(conversation, mode, replace(request.source, sources=here.sources), found)
+            case Resume() if call.dry_run:
+                conversation.show_open_recovery()
+            case Resume():
+                return conversation.carry_out(lambda: here.recovery.resume(request.answers))
+            case Rollback(before):
+                conversation.roll_back(before, request.answers)
+            case Look():
+                _look(call, here)
+            case StandBy() if distribution_of(found) is Distribution.K0S:
+                raise needs_all_controllers("--stand-by and --leave do not work with k0s")
+            case StandBy(leaving, founder):
+                conversation.stand_by(leaving, founder, request.answers)
     return None
+
+
+def _replace_data(conversation: Conversation, mode: NewData, source: SourceRequest, found: EtcdHost) -> int:
+    """Join a cluster or create one. For a distribution that does this itself, print its steps."""
+    call, here, join = conversation.call, conversation.here, mode.join
+    if join and source.text and not is_new(found):
+        raise errors.USAGE.error("--from and --join cannot be combined")
+    distribution = mode.distribution or distribution_of(found)
+    is_open = not (join or source.text or source.sources.at or mode.bootstrap.seen) and here.recovery.stopped() is None
+    if is_open and (url := here.url_to_join(prints_steps=distribution is not None)) is not None:
+        join = JoinOptions(url=url, gone=mode.bootstrap.gone)
+    if distribution is None or (
+        mode.distribution is None and carries_out(call, here, distribution, applies=mode.applies, is_join=bool(join))
+    ):
+        return conversation.join(join, source) if join else conversation.bootstrap(mode.bootstrap, source, mode.etcd)
+    if join:
+        return prepare_join(call, distribution, join.url, here, LocalDisk())
+    return _prepare(conversation, distribution, here.options(mode.bootstrap), source)
 
 
 def _look(call: Call, here: RecoveryHost) -> None:
@@ -345,35 +300,3 @@ def _prepare(
         companions = choice.companions() if choice is not None else ()
         call, host, progress = conversation.call, conversation.here.tools.host, conversation.progress
         return prepare_file(call, distribution, chosen, host, LocalDisk(), progress, companions=companions)
-
-
-def _distribution(name: str) -> Distribution:
-    try:
-        return Distribution(name)
-    except ValueError as problem:
-        known = ", ".join(distribution.value for distribution in Distribution)
-        raise errors.USAGE.error(
-            f"`{name}` is not a supported Kubernetes distribution",
-            where="--for",
-            why=f"without --stand-by, the value of --for must be one of {known}",
-        ) from problem
-
-
-def _refuse_empty(given: dict[str, str | None]) -> None:
-    """An empty value must not count as a missing option, because `recover` without options replaces the data."""
-    if empty := next((name for name, value in given.items() if value == ""), ""):
-        raise errors.USAGE.error(
-            f"{empty} is empty", next_step="if a variable should contain its value, check that it is set"
-        )
-
-
-def _refuse_contradictions(ways: dict[str, object]) -> None:
-    wanted = [name for name, given in ways.items() if given]
-    if len(wanted) > 1:
-        raise errors.USAGE.error(f"{' and '.join(wanted)} cannot be combined")
-
-
-def _refuse_strays(way: str, is_given: object, options: dict[str, object]) -> None:
-    stray = next((name for name, given in options.items() if given), None)
-    if stray is not None and not is_given:
-        raise errors.USAGE.error(f"{stray} can only be used with {way}")

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
+from typing import Any
 
 import click
 
@@ -16,6 +15,7 @@ from backstay.backups.deploy.environment import storage_variables
 from backstay.cli.commands.recover import host_reports as texts
 from backstay.cli.commands.recover.prompts import ask_for_source, show_plan, show_report, wants_details
 from backstay.cli.commands.recover.reports import question
+from backstay.cli.commands.recover.request import NewData, RecoverRequest, Rollback, parse_request
 from backstay.cli.commands.recover.rollback import confirm_rollback
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
@@ -33,71 +33,35 @@ from backstay.remote.recovery.request import Request
 from backstay.remote.statefulset.connection import Target, connect
 from backstay.remote.statefulset.driver import StatefulSetDriver
 from backstay.resolve.identities import given_identities
-from backstay.resolve.recovery.choice import SourceRequest
 from backstay.sources.open import LIVE
 from backstay.telemetry import Progress
 from backstay.verdict.source_options import SourceOptions
 
-_OPTIONS = (
-    *(
-        "--from",
-        "--at",
-        "--roll-forward",
-        "--cluster",
-        "--identity",
-        "--passphrase",
-        "--user",
-        "--password",
-        "--data-dir",
-        "--lease",
-    ),
-    *(
-        "--plan",
-        "--resume",
-        "--rollback",
-        "--gone",
-        "--cluster-name",
-        "--skip-hash-check",
-        "--skip-preflight",
-        "--apply",
-    ),
-)
+_SOURCE_OPTIONS = ("--from", "--at", "--roll-forward", "--cluster", "--lease", "--skip-hash-check")
+_ACCESS_OPTIONS = ("--identity", "--passphrase", "--user", "--password", "--data-dir")
+_PLAN_OPTIONS = ("--plan", "--resume", "--rollback", "--gone", "--cluster-name", "--skip-preflight", "--apply")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ClusterOptions:
-    """The options of `recover` that have a meaning with --hosts."""
-
-    host_names: str
-    statefulset: Target | None
-    request: SourceRequest
-    gone: tuple[str, ...]
-    cluster_name: str
-    data_dir: Path | None
-    skip_hash_check: bool
-    skip_preflight: bool
-    keeps_leases: bool
-
-
-def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback: bool) -> int:
-    """Recover the cluster on these hosts, resume that, or roll it back. Returns the exit status."""
-    way = "--statefulset" if options.statefulset else "--hosts"
-    refuse_other_options((*_OPTIONS, *statefulset.OPTIONS), way)
-    wanted = SourceOptions(options.request.text, options.request.sources.at, options.request.rolls_forward)
+def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> int:
+    """Recover the cluster on these hosts or pods, resume that, or roll it back. Returns the exit status."""
+    way = "--hosts" if isinstance(where, str) else "--statefulset"
+    refuse_other_options((*_SOURCE_OPTIONS, *_ACCESS_OPTIONS, *_PLAN_OPTIONS, *statefulset.OPTIONS), way)
+    options = parse_request(**given)
+    wanted = SourceOptions(options.source.text, options.source.sources.at, options.source.rolls_forward)
     if wanted.text.rpartition(":")[2] == LIVE:
         raise errors.USAGE.error(
             f"--from live cannot be used with {way}", next_step="save a snapshot, and name that file"
         )
-    with call.progress() as progress, _connected(call, options, progress) as (hosts, request, driver):
+    with call.progress() as progress, _connected(call, where, options, progress) as (hosts, request, driver):
         driver.take_over()
-        if rollback:
+        if isinstance(options.mode, Rollback):
             _roll_back(call, driver, progress, options.cluster_name)
             return ExitStatus.OK
-        planner = None if resume else Planner(hosts, request, options.gone, driver.new_plan_id(call.now()), call.clock)
-        if planner is None:
-            plan = driver.plan_to_resume()
-        else:
+        if isinstance(options.mode, NewData):
+            planner = Planner(hosts, request, options.answers.gone, driver.new_plan_id(call.now()), call.clock)
             plan = driver.checked(planner.plan(driver.provide(wanted), partial(ask_for_source, call, progress)))
+        else:
+            planner, plan = None, driver.plan_to_resume()
         if not show_plan(
             call, progress, plan, lambda: texts.plan_text(plan, in_full=wants_details(call)), has_heading=True
         ):
@@ -116,15 +80,17 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
 
 
 @contextmanager
-def _connected(call: Call, options: ClusterOptions, progress: Progress) -> Iterator[tuple[Hosts, Request, Driver]]:
+def _connected(
+    call: Call, where: str | Target, options: RecoverRequest, progress: Progress
+) -> Iterator[tuple[Hosts, Request, Driver]]:
     request = _request_of(call, options)
     administrator = administrator_of(call)
-    if options.statefulset is None:
-        with connected_hosts(call, options.host_names, progress) as hosts:
-            yield hosts, request, Driver(hosts, request, options.gone, administrator)
+    if isinstance(where, str):
+        with connected_hosts(call, where, progress) as hosts:
+            yield hosts, request, Driver(hosts, request, options.answers.gone, administrator)
         return
-    with connect(options.statefulset, caller_of(call, progress), lends_etcd=True) as volumes:
-        yield volumes.hosts, request, StatefulSetDriver(volumes, request, options.gone, administrator)
+    with connect(where, caller_of(call, progress), lends_etcd=True) as volumes:
+        yield volumes.hosts, request, StatefulSetDriver(volumes, request, options.answers.gone, administrator)
 
 
 def _roll_back(call: Call, driver: Driver, progress: Progress, cluster_name: str) -> None:
@@ -152,18 +118,18 @@ def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
         )
 
 
-def _request_of(call: Call, options: ClusterOptions) -> Request:
-    sources = options.request.sources
+def _request_of(call: Call, options: RecoverRequest) -> Request:
+    sources = options.source.sources
     access, connection = sources.access, sources.complete(sources.connection)
     identities = [text for _, text in given_identities(access.identity_files, access.environment)]
-    scheme = options.request.text.partition("://")[0].rpartition(":")[2]
+    scheme = options.source.text.partition("://")[0].rpartition(":")[2]
     return Request(
         login=Login(connection.user, connection.password),
         cluster=sources.cluster,
         data_dir=options.data_dir,
-        skip_hash_check=options.skip_hash_check,
+        skip_hash_check=isinstance(options.mode, NewData) and options.mode.bootstrap.skip_hash_check,
         skip_preflight=options.skip_preflight,
-        keeps_leases=options.keeps_leases,
+        keeps_leases=isinstance(options.mode, NewData) and options.mode.bootstrap.keeps_leases,
         is_dry_run=call.dry_run,
         identities=(*identities, *([IDENTITY_WORD] if access.asks_services else [])),
         variables=storage_variables(scheme, access.environment)

@@ -1,0 +1,163 @@
+"""The options of `backstay recover` as a request with exactly one mode."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.recover import JoinOptions, RecoverOptions, parse_survivor
+from backstay.recover.distributions import Distribution
+from backstay.recover.votes import Answers
+from backstay.resolve.recovery.choice import SourceRequest
+from backstay.resolve.sources import Sources
+
+
+class NewData(NamedTuple):
+    """--join, --from, --at, or none of them: then the verdict chooses between a join and a bootstrap."""
+
+    join: JoinOptions | None
+    bootstrap: RecoverOptions
+    etcd: Path | None
+    distribution: Distribution | None
+    applies: bool
+
+
+class StandBy(NamedTuple):
+    """--stand-by, or --leave."""
+
+    leaving: str
+    founder: str
+
+
+class Rollback(NamedTuple):
+    """--rollback."""
+
+    before: str
+
+
+class Resume:
+    """--resume."""
+
+
+class Look:
+    """--look."""
+
+
+Mode = NewData | StandBy | Rollback | Resume | Look
+
+
+class RecoverRequest(NamedTuple):
+    """The mode, and the options that several modes share."""
+
+    mode: Mode
+    source: SourceRequest
+    answers: Answers
+    cluster_name: str
+    data_dir: Path | None
+    skip_preflight: bool
+
+
+def parse_request(
+    *,
+    source: str | None,
+    roll_forward: bool,
+    join: str | None,
+    stand_by: bool,
+    looks: bool,
+    leave_name: str | None,
+    resume: bool,
+    rollback: bool,
+    before: str,
+    founder: str,
+    replaces: str,
+    gone: tuple[str, ...],
+    seen: tuple[str, ...],
+    whom: str | None,
+    applies: bool,
+    etcd: Path | None,
+    data_dir: Path | None,
+    cluster_name: str,
+    lease: str | None,
+    skip_hash_check: bool,
+    skip_preflight: bool,
+    sources: Sources,
+) -> RecoverRequest:
+    """Raises `USAGE` if the options do not fit together."""
+    _refuse_empty({"--from": source, "--join": join, "--leave": leave_name})
+    others = {
+        "--join": join,
+        "--leave": leave_name,
+        "--stand-by": stand_by,
+        "--look": looks,
+        "--resume": resume,
+        "--rollback": rollback,
+    }
+    _refuse_contradictions({"--from": source and not join, **others})
+    founds = not any(others.values())
+    _refuse_strays("--from", source, {"--roll-forward": roll_forward})
+    _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster, "--lease": lease})
+    _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
+    has_others = founds or stand_by or rollback or resume
+    _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--seen": seen})
+    _refuse_strays("--from, --join, --stand-by, --resume, --rollback, or alone", has_others or join, {"--gone": gone})
+    _refuse_strays("--stand-by, --from, or alone", stand_by or founds or source, {"--for": whom})
+    _refuse_contradictions({"--for": whom, "--apply": applies})
+    _refuse_strays("--rollback", rollback, {"--before": before})
+
+    survivors = tuple(map(parse_survivor, seen))
+    if looks:
+        mode: Mode = Look()
+    elif resume:
+        mode = Resume()
+    elif rollback:
+        mode = Rollback(before)
+    elif stand_by or leave_name:
+        mode = StandBy(leaving=leave_name or "", founder=whom or "")
+    else:
+        bootstrap = RecoverOptions(
+            Path(source or ""), skip_hash_check=skip_hash_check, gone=gone, seen=survivors, keeps_leases=lease == "keep"
+        )
+        joining = JoinOptions(url=join, founder=founder, replaces=replaces, gone=gone) if join else None
+        distribution = _distribution(whom) if whom else None
+        mode = NewData(join=joining, bootstrap=bootstrap, etcd=etcd, distribution=distribution, applies=applies)
+    return RecoverRequest(
+        mode=mode,
+        source=SourceRequest(source or "", sources, roll_forward),
+        answers=Answers(survivors, gone),
+        cluster_name=cluster_name,
+        data_dir=data_dir,
+        skip_preflight=skip_preflight,
+    )
+
+
+def _distribution(name: str) -> Distribution:
+    try:
+        return Distribution(name)
+    except ValueError as problem:
+        known = ", ".join(distribution.value for distribution in Distribution)
+        raise errors.USAGE.error(
+            f"`{name}` is not a supported Kubernetes distribution",
+            where="--for",
+            why=f"without --stand-by, the value of --for must be one of {known}",
+        ) from problem
+
+
+def _refuse_empty(given: dict[str, str | None]) -> None:
+    """An empty value must not count as a missing option, because `recover` without options replaces the data."""
+    if empty := next((name for name, value in given.items() if value == ""), ""):
+        raise errors.USAGE.error(
+            f"{empty} is empty", next_step="if a variable should contain its value, check that it is set"
+        )
+
+
+def _refuse_contradictions(ways: dict[str, object]) -> None:
+    wanted = [name for name, given in ways.items() if given]
+    if len(wanted) > 1:
+        raise errors.USAGE.error(f"{' and '.join(wanted)} cannot be combined")
+
+
+def _refuse_strays(way: str, is_given: object, options: dict[str, object]) -> None:
+    stray = next((name for name, given in options.items() if given), None)
+    if stray is not None and not is_given:
+        raise errors.USAGE.error(f"{stray} can only be used with {way}")
