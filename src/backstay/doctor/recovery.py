@@ -28,12 +28,13 @@ from backstay.snapshot.opened.downloads import typed
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe
 from backstay.verdict.guard import lacks_data, stop_order
-from backstay.verdict.membership import is_majority, name_of, serving_without
+from backstay.verdict.membership import name_of
 from backstay.verdict.sources import best_sources
 from backstay.verdict.state import FIRST_REVISION, ClusterState, MemberState, Source, at_revision
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Conflict
-from backstay.verdict.writes import have_data, is_best_source, serving_rival
+from backstay.verdict.way_back import WayBack, way_back
+from backstay.verdict.writes import is_best_source
 
 _STAND_BY = suggest(OWN, "sudo backstay recover --stand-by")
 
@@ -69,36 +70,34 @@ def restore(facts: Facts) -> Advice:
 
 def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
     """The advice if this host cannot simply join. doctor has not compared the backups, so `recover` makes the choice."""
-    if (rival := serving_rival(state, own)) is not None:
-        return _choose_side(own, rival, facts)
-    if own.serves and len(own.lists) > 1:
-        task = advice(
-            "decide whether the whole cluster shall go back: the plan shows to what. For single objects, use `backstay kube "
-            "restore`. If the change was intended, remove the hold that `backstay status` names after the next backup"
-        )
-        return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
-    return restore_alone(facts) if serving_without(own, state.members) else _without_majority(state, facts)
-
-
-def _without_majority(state: ClusterState, facts: Facts) -> Advice:
-    """The advice if no other member serves. Only a cluster of one member needs nobody else."""
-    if facts.server is not None and facts.server.joins:
-        return join_server(facts)
-    if not facts.peers and not facts.serves and len({name for name, _ in initial_cluster(facts.flags)}) > 1:
-        task = advice(
-            "if this is the only member, run `sudo backstay recover`; else start the other members, and run doctor again"
-        )
-        unknown = Unknown("whether the other members in --initial-cluster still exist", "the data lists none")
-        return Decision(task, suggest(OWN, "sudo backstay recover --look"), unknown)
-    if not facts.peers:
-        return restore_alone(facts)
-    others = tuple(member for member in state.members[1:] if any(peer.name == member.name for peer in facts.peers))
-    if not others or not have_data(others) or not facts.is_recoverable or facts.serves:
-        return ask_the_others(facts)
-    if not is_majority(others):
-        return _continue_on(facts, others[0]) if len(others) == 1 else ask_the_others(facts)
-    why = "the other members run, but have no leader yet: repeat this command until it succeeds"
-    return suggest(OWN, "sudo backstay recover --join {}", others[0].url, note=why)
+    way, other = way_back(state, [peer.name for peer in facts.peers])
+    match way:
+        case WayBack.CHOOSE_SIDE:
+            return _choose_side(own, other, facts)
+        case WayBack.REVERT_CLUSTER:
+            task = advice(
+                "decide whether the whole cluster shall go back: the plan shows to what. For single objects, use `backstay kube "
+                "restore`. If the change was intended, remove the hold that `backstay status` names after the next backup"
+            )
+            return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
+        case WayBack.REPLACE_EMPTIED_MEMBERS:
+            return restore_alone(facts)
+        case _ if facts.server is not None and facts.server.joins:
+            return join_server(facts)
+        case WayBack.RESTORE_ONLY_MEMBER if own.serves or len(dict(initial_cluster(facts.flags))) <= 1:
+            return restore_alone(facts)
+        case WayBack.RESTORE_ONLY_MEMBER:
+            task = advice(
+                "if this is the only member, run `sudo backstay recover`; else start the other members, and run doctor again"
+            )
+            unknown = Unknown("whether the other members in --initial-cluster still exist", "the data lists none")
+            return Decision(task, suggest(OWN, "sudo backstay recover --look"), unknown)
+        case WayBack.CONTINUE_ON_OTHER if facts.is_recoverable:
+            return _continue_on(facts, other)
+        case WayBack.JOIN_AFTER_ELECTION if facts.is_recoverable:
+            why = "the other members run, but have no leader yet: repeat this command until it succeeds"
+            return suggest(OWN, "sudo backstay recover --join {}", other.url, note=why)
+    return ask_the_others(facts)
 
 
 def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision:

@@ -1,0 +1,42 @@
+"""How the observer's own member gets data again, if it cannot simply join, and the observer has not compared the backups."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from enum import Enum, auto
+
+from backstay.verdict.membership import is_majority, serving_without
+from backstay.verdict.state import ClusterState, MemberState
+from backstay.verdict.writes import have_data, serving_rival
+
+
+class WayBack(Enum):
+    """The next step. With the last four, no other member serves."""
+
+    CHOOSE_SIDE = auto()
+    REVERT_CLUSTER = auto()
+    REPLACE_EMPTIED_MEMBERS = auto()
+    RESTORE_ONLY_MEMBER = auto()
+    FIND_OTHERS = auto()
+    CONTINUE_ON_OTHER = auto()
+    JOIN_AFTER_ELECTION = auto()
+
+
+def way_back(state: ClusterState, peers: Collection[str]) -> tuple[WayBack, MemberState]:
+    """The way for the first member of `state`, and the member that it concerns. `peers` name the others that it knows."""
+    own = state.members[0]
+    if (rival := serving_rival(state, own)) is not None:
+        return WayBack.CHOOSE_SIDE, rival
+    if own.serves and len(own.lists) > 1:
+        return WayBack.REVERT_CLUSTER, own
+    if serving_without(own, state.members):
+        return WayBack.REPLACE_EMPTIED_MEMBERS, own
+    if not peers:
+        return WayBack.RESTORE_ONLY_MEMBER, own
+    others = tuple(member for member in state.members[1:] if member.name in peers)
+    if others and have_data(others) and not own.serves:
+        if is_majority(others):
+            return WayBack.JOIN_AFTER_ELECTION, others[0]
+        if len(others) == 1:
+            return WayBack.CONTINUE_ON_OTHER, others[0]
+    return WayBack.FIND_OTHERS, own
