@@ -9,7 +9,7 @@ from functools import partial
 from backstay.cli.invocation import Invocation
 from backstay.errors.known_values import Shell, typed_in
 from backstay.remote import deployment, diagnosis, links, lock, repairs
-from backstay.remote.recovery import inspection, journal, preview, steps, tunnels
+from backstay.remote.recovery import encryption_keys, inspection, journal, preview, steps, tunnels
 from backstay.remote.session import Session, serve
 from backstay.remote.statefulset import selinux, volume
 from backstay.resolve.clusters import host_root
@@ -28,6 +28,7 @@ FUNCTIONS = (
     *(preview.preview_bootstrap, preview.preview_host, preview.read_files),
     *(journal.read_progress, journal.store_plan, journal.record_event),
     *(steps.stop_api_server, steps.stand_by, steps.bootstrap, steps.remove_members, steps.join, steps.start_api_server),
+    *(encryption_keys.read_keys, encryption_keys.store_keys, encryption_keys.install_keys),
     tunnels.offer_etcd,
     *(steps.back_up, steps.check_rollback, steps.stop_new_member, steps.restore_old_state),
 )

@@ -97,6 +97,11 @@ def read(path: Path) -> list[dict[str, Any]]:
         raise unreadable(path, problem) from problem
 
 
+def plan_fields(lines: list[dict[str, Any]]) -> dict[str, Any]:
+    """The plan in these lines, with the fields that are stored beside it for the sake of earlier releases."""
+    return {**lines[0]["plan"], **lines[0].get("additions", {})}
+
+
 def unreadable(path: Path, problem: Exception) -> BackstayError:
     """The error for a journal that this release does not understand."""
     return errors.FORMAT_INVALID.error(

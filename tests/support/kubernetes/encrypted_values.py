@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import json
 from collections.abc import Sequence
 from typing import Any
 
-import yaml
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from nacl.secret import SecretBox
@@ -19,7 +19,7 @@ PLAIN = b'{"kind":"Secret","apiVersion":"v1"}'
 def configuration(*keys: str, resources: Sequence[str] = ("secrets",)) -> str:
     """A configuration with a provider for each of `keys`, which may also be `identity` or `kms:NAME`."""
     entry = {"resources": list(resources), "providers": [_provider(key) for key in keys]}
-    return yaml.safe_dump(
+    return json.dumps(
         {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": [entry]}
     )
 

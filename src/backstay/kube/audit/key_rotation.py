@@ -43,7 +43,7 @@ def encryption_remedy(
     `present` is the API server's present configuration, which the caller has checked with `read_configuration`. Its resources stay
     encrypted, and its keys stay, so that old values can be read. Raises `USAGE` if `provider` is not one of `PROVIDERS`.
     """
-    import yaml
+    from backstay.kube.encryption.yaml_document import write_document
 
     if provider not in PROVIDERS:
         raise errors.USAGE.error(
@@ -78,15 +78,7 @@ def encryption_remedy(
         "resources": entries,
     }
     every = [name for entry in entries for name in entry["resources"]]
-
-    class Plain(yaml.SafeDumper):
-        """Writes no YAML aliases: nobody expects them in such a file."""
-
-        def ignore_aliases(self, data: Any) -> bool:
-            return True
-
-    text: str = yaml.dump(document, Dumper=Plain, sort_keys=False)
-    return Remedy(text, tuple(_steps(every)))
+    return Remedy(write_document(document), tuple(_steps(every)))
 
 
 def _entries(present: str) -> list[dict[str, Any]]:

@@ -6,7 +6,7 @@
 `configuration` reads an EncryptionConfiguration, and `decryption` tries the providers of a resource in the configured order.
 `providers` and `kms` decrypt values, `secretbox` has one cipher, and `kms_plugin` calls a KMS plugin. Only `store_encryption` and
 `kms_cipher` encrypt: a store of backstay can use the same configuration as an API server.
-`readability` says whether an API server could read a whole store.
+`readability` says whether an API server could read a whole store, and `missing_keys` adds the keys that it lacks for that.
 """
 
 from backstay.kube.encryption.configuration import read_configuration

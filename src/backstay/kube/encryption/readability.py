@@ -93,15 +93,17 @@ def check_source(
     prefixes: Sequence[str] = PREFIXES,
     *,
     at: Revision = NEWEST,
+    below: bytes = b"",
     store_labels: Collection[str] = (),
 ) -> Readability:
     """Read `source` like an API server with this configuration, or without any. Raises the errors of reading the source.
 
-    `prefixes` are the possible values of --etcd-prefix. `store_labels` are those with which `backstay serve` has encrypted values.
+    `prefixes` are the possible values of --etcd-prefix. Only the keys `below` are read.
+    `store_labels` are those with which `backstay serve` has encrypted values.
     """
     decryption, layout = decryption or Decryption({}), Layout(prefixes)
     keys = defaultdict[tuple[str, str, Outcome], list[bytes]](list)
-    for item in _encrypted_items(source, at):
+    for item in _encrypted_items(source, Selection(below), at):
         resource, label = _resource_of(item.key, layout), label_of(item.value)
         outcome = check_value(decryption, item.key, resource, item.value)
         if outcome.is_failure and (label in store_labels or _is_of_other_server(item)):
@@ -110,7 +112,7 @@ def check_source(
 
     if any(_refuses_plain_text(decryption, name) for name, _ in decryption.resources()):
         encrypted = {key for group in keys.values() for key in group}
-        for entry in source.keys(Selection(), at):
+        for entry in source.keys(Selection(below), at):
             resource = _resource_of(entry.key, layout)
             if entry.key not in encrypted and _refuses_plain_text(decryption, resource):
                 keys[resource, "", Outcome.IDENTITY_MISSING].append(entry.key)
@@ -151,12 +153,12 @@ def check_value(decryption: Decryption, etcd_key: bytes, resource: str, value: b
     return outcome
 
 
-def _encrypted_items(source: Source, at: Revision) -> Iterator[KeyValue]:
+def _encrypted_items(source: Source, selection: Selection, at: Revision) -> Iterator[KeyValue]:
     """In a file, the extension skips the other values by their first bytes."""
     sieve = Sieve(needles=(), lets_through=lambda head: head.startswith(ENCRYPTED_MAGIC))
     if isinstance(source, StoredSource):
-        return source.sifted_items(Selection(), at, sieve)
-    return (item for item in source.items(Selection(), at) if sieve.may_hold(item.value))
+        return source.sifted_items(selection, at, sieve)
+    return (item for item in source.items(selection, at) if sieve.may_hold(item.value))
 
 
 def _resource_of(etcd_key: bytes, layout: Layout) -> str:

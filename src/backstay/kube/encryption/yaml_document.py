@@ -80,6 +80,11 @@ def plain(value: Any) -> Any:
     return [plain(element) for element in value] if isinstance(value, list) else value
 
 
+def write_document(value: Any) -> str:
+    """`value` as YAML that the API server reads in the same way."""
+    return yaml.dump(value, Dumper=_Dumper, sort_keys=False)
+
+
 def _refuse(text: str, why: str, line: int) -> NoReturn:
     number, what, next_step = odd_line(text, line)
     if what:
@@ -105,6 +110,15 @@ for _name, _pattern, _first in (
     ("merge", r"<<", "<"),
 ):
     _Loader.add_implicit_resolver(_TAG + _name, re.compile(rf"(?:{_pattern})\Z"), list(_first))
+
+
+class _Dumper(yaml.SafeDumper):
+    """Quotes each string that Go's library would take for something else. Writes no aliases: nobody expects them in such a file."""
+
+    yaml_implicit_resolvers = _Loader.yaml_implicit_resolvers
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
 
 
 class _Reading:

@@ -6,8 +6,9 @@ This module verifies the whole snapshot, and asks the other members of the old c
 from __future__ import annotations
 
 import secrets
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -33,6 +34,7 @@ from backstay.recover.bootstrap.survivors import Survivor, agrees, look
 from backstay.recover.data_stamp import DataStamp, data_has_changed, has_other_data, stamp_of
 from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
+from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.facts import HostFacts, gather_host, why_api_server_unready
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
@@ -99,6 +101,8 @@ class RecoverOptions:
     """For that preview: `ClusterPlan.accounted_for`, which has the peer URLs of the hosts that will be stopped."""
     former_members: frozenset[str] = frozenset()
     """The names of those `remembered_members` that have left the cluster."""
+    keys: Mapping[str, KeyPlan] = field(default_factory=dict)
+    """What the API servers need to decrypt the source, by their hosts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,7 +5,7 @@ preflight        reasons why the control plane would not start again
 reachability     reasons why the planned members would not reach each other
 facts            the facts of the host; `plan` is the part of every plan that describes the host
 control_plane    stops and starts the control plane
-data_dir_swap    replaces the old data directory by the new one, or undoes that
+encryption_keys  adds the keys that the API server needs for the data; `kubernetes_release` compares its release
 new_host         installs the files of a lost host; `kubelet_certificate` adds one that may be missing
 bootstrap_guard  changes the manifest, so that etcd founds no cluster on an empty disk
 """

@@ -21,6 +21,7 @@ from backstay.host.ownership import give_tree
 from backstay.recover.bootstrap.old_cluster import stored
 from backstay.recover.bootstrap.plan import RecoverPlan, cluster_of
 from backstay.recover.bootstrap.survivors import end_of_log, wal_directory_of
+from backstay.recover.host.new_host import InstallingPlan
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.states import Event, State
 from backstay.recover.step_context import Result, Work
@@ -86,12 +87,16 @@ def start(work: Work[HostPlan], component: Component) -> None:
     work.member(component).start()
 
 
-def start_api_server(work: Work[HostPlan], meanwhile: str = "") -> Result:
+def start_api_server(work: Work[InstallingPlan], meanwhile: str = "") -> Result:
     """Start the API server, and wait until it is ready. The text `meanwhile` is added to the progress message."""
     plan = work.plan
     component = plan.component(API_SERVER)
     assert component is not None and plan.api_server_port is not None
     start(work, component)
+    if plan.unreadable:
+        return {
+            "notes": [f"the API server may not become ready while it cannot read {line}" for line in plan.unreadable]
+        }
     work.progress.begin(f"waiting for the API server{meanwhile}", None)
     certificate = work.member(component).admin_certificate()
     return wait_for_api_server(

@@ -38,6 +38,8 @@ FILES = "files"
 """The name of the directory with the companions, beside the fetched backup."""
 _REPLACED = "replaced"
 """The directory beside the journal that keeps the files which the companions have replaced."""
+_ROLLED_BACK = "rolled-back"
+"""Keeps the files that a rollback has replaced. One of them may have the only key for the data of the recovery."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +52,13 @@ class HostFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InstallingPlan(HostPlan):
-    """A plan that installs `files` if the host is new. What was fetched for it is in the directory `staging` until the end."""
+    """A plan that installs `files` if the host is new, or lacks keys. What was fetched for it is in `staging` until the end."""
 
     staging: Path | None = None
     files: tuple[HostFile, ...] = ()
     reminders: tuple[str, ...] = ()
+    unreadable: tuple[str, ...] = ()
+    """The values that the API server will not decrypt, for people."""
 
 
 class FilesOfNewHost(HostFiles):
@@ -191,14 +195,7 @@ def with_installation(steps: Sequence[PlannedStep], files: Sequence[HostFile], *
 def install(plan: HostPlan, files: Sequence[HostFile], staged: Path, beside_journal: Path, disk: Disk) -> None:
     """Install `files` from the directory `staged`. May run again after an interruption."""
     for file in files:
-        source = HostFiles(staged).path(file.path)
-        target = _target(plan, file)
-        kept = HostFiles(beside_journal / _REPLACED).path(file.path)
-        if _is_same(source, target):
-            continue
-        if os.path.lexists(target) and not os.path.lexists(kept):
-            _copy(target, kept, disk)
-        _copy(source, target, disk)
+        install_file(file, staged, _target(plan, file), beside_journal, disk)
     for component in plan.components:
         if component.supervisor is Supervisor.STATIC_POD:
             make_parents(disk, Path(component.place))
@@ -207,13 +204,29 @@ def install(plan: HostPlan, files: Sequence[HostFile], staged: Path, beside_jour
 def uninstall(plan: HostPlan, files: Sequence[HostFile], beside_journal: Path, disk: Disk) -> None:
     """Remove the installed `files`, of which the backup still has copies, and put the replaced files back."""
     for file in files:
-        target = _target(plan, file)
-        kept = HostFiles(beside_journal / _REPLACED).path(file.path)
-        if os.path.lexists(kept):
-            _copy(kept, target, disk)
-        elif not file.replaces:
-            with translated(target):
-                target.unlink(missing_ok=True)
+        uninstall_file(file, _target(plan, file), beside_journal, disk)
+
+
+def install_file(file: HostFile, staged: Path, target: Path, beside_journal: Path, disk: Disk) -> None:
+    """Copy `file` from the directory `staged` to `target`, and keep what was there."""
+    source, kept = HostFiles(staged).path(file.path), HostFiles(beside_journal / _REPLACED).path(file.path)
+    if _is_same(source, target):
+        return
+    if os.path.lexists(target) and not os.path.lexists(kept):
+        copy_file(target, kept, disk)
+    copy_file(source, target, disk)
+
+
+def uninstall_file(file: HostFile, target: Path, beside_journal: Path, disk: Disk) -> None:
+    """Undo `install_file`."""
+    kept, rejected = (HostFiles(beside_journal / name).path(file.path) for name in (_REPLACED, _ROLLED_BACK))
+    if os.path.lexists(kept):
+        if os.path.lexists(target) and not os.path.lexists(rejected):
+            copy_file(target, rejected, disk)
+        copy_file(kept, target, disk)
+    elif not file.replaces:
+        with translated(target):
+            target.unlink(missing_ok=True)
 
 
 def _target(plan: HostPlan, file: HostFile) -> Path:
@@ -221,7 +234,7 @@ def _target(plan: HostPlan, file: HostFile) -> Path:
     return plan.aside / target.name if any(component.place == str(target) for component in plan.components) else target
 
 
-def _copy(source: Path, target: Path, disk: Disk) -> None:
+def copy_file(source: Path, target: Path, disk: Disk) -> None:
     """Copy a file or a link with its owner and mode. An existing `target` is replaced, and never followed."""
     make_parents(disk, target)
     with translated(target):

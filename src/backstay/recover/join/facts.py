@@ -86,6 +86,8 @@ class JoinFacts(HostFacts):
     endpoints: tuple[str, ...] = ()
     """The addresses at which the other members have answered."""
     new_files: FilesOfNewHost | None = None
+    staged: FilesOfNewHost | None = None
+    """All files that the join installs: the `new_files`, or a configuration with more keys."""
     gone: tuple[str, ...] = ()
 
 

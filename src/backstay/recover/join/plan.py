@@ -88,6 +88,7 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         gone=facts.gone,
         data_target=data_target,
         log_target=log_target,
+        staging=staging_beside(data_target, identifier) if facts.new_files or facts.staged else None,
     )
     if facts.new_files is None:
         return plan
@@ -95,7 +96,6 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
     return replace(
         plan,
         files=files,
-        staging=staging_beside(data_target, identifier),
         steps=tuple(new_host.with_installation(plan.steps, files, before="check")),
         notices=(*plan.notices, *new_host.notices(facts.new_files, facts.etcd, began)),
         reminders=facts.new_files.reminders,

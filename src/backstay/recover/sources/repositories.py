@@ -107,6 +107,11 @@ class Backups:
         lineages = {lineage for lineage in self._of_spares() if not lineage.startswith(unless.partition("-")[0])}
         return replace(self, points=[point for point in self.points if point.lineage not in lineages])
 
+    def saved_files(self) -> Iterator[Callable[[], Sequence[CompanionFile]]]:
+        """A reader for each set of companions, the newest first. Backups share a set until a file changes."""
+        sets = {run.name: point for point in self.points for run in point.of_kind(ObjectClass.COMPANIONS)}
+        return (partial(self._companions, point) for point in reversed(sets.values()))
+
     def _of_spares(self) -> set[str]:
         return lineages_of_spares(self.repository, self.points, [backup.id for backup in self.remembered])
 

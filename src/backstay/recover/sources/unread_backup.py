@@ -14,6 +14,7 @@ from backstay.durable import Disk
 from backstay.etcd.messages.transactions import prefix_end
 from backstay.formats import mvcc, schema
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, OBJECT_PREFIXES
+from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.recover.sources.authority import PUBLISHED
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.key_reader import PointView
@@ -27,6 +28,7 @@ from backstay.snapshot.restore.source_check import SourceFacts, facts_of_content
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
 
+_SECRETS = b"/registry/secrets/"
 READ_AT_ONCE_BYTES = 16 << 20
 """Reading so little does not delay a plan, and then the plan already shows any damage."""
 
@@ -74,6 +76,8 @@ def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | No
     facts = replace(facts, kubernetes_prefix=prefix, sha256=recorded.file.pages_sha256)
     if facts.lease_count and not _first_used(PointView(point), OBJECT_PREFIXES):
         return None  # the plan must name the keys of the leases that it drops
+    if any(ENCRYPTED_MAGIC in record.value for record in PointView(point).records(_SECRETS, prefix_end(_SECRETS))):
+        return None  # the plan must check that the API server has their keys
     authority = mvcc.decode_key_value(published.value).value if published is not None else b""
     return UnreadBackup(
         repository=repository, manifest=manifest, facts=facts, authority=authority, spilled_bytes=spilled_bytes(point)

@@ -13,5 +13,6 @@ On each host:
     preview     the host's part of the plan, before anything is stopped
     steps       stop, bootstrap, join and undo; each may be repeated
     tunnels     for a join, if the members accept clients only on loopback addresses
+    encryption_keys  gives the API server the keys that the recovered data needs
     journal     the copy of the plan
 """

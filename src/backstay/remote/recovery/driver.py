@@ -19,6 +19,7 @@ from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import OWN, Command, advice, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.recover.host.reachability import refuse_unreachable
 from backstay.recover.rollback import RollbackLoss
@@ -28,6 +29,7 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
 from backstay.remote.recovery.connections import blocked_connections
+from backstay.remote.recovery.encryption_keys import install_keys, store_keys
 from backstay.remote.recovery.inspection import is_serving, read_files_of_member
 from backstay.remote.recovery.journal import (
     HostProgress,
@@ -155,6 +157,10 @@ class Driver:
         )
         return plan, [loss for of_host in losses.values() for loss in of_host]
 
+    def send_keys(self, plan: ClusterPlan, keys: Mapping[str, KeyPlan]) -> None:
+        """Give the hosts the EncryptionConfigurations that `recover` will install for the new `plan`."""
+        self._hosts.run(lambda host: host.call(store_keys, plan.id, keys[host.name]), keys)
+
     def recover(self, plan: ClusterPlan) -> ClusterReport:
         """Do the steps of `plan` that are not done. Each error says how to resume."""
         is_finished = plan.id == self._last_id and all(one.state is State.FINISHED for one in self._progress.values())
@@ -245,6 +251,7 @@ class Driver:
             self._refuse_second_bootstrap()
             self._announce("stopping all hosts")
             votes = self._stop_members()
+            self._hosts.run(lambda host: host.call(install_keys), self._parts)
         self._announce(f"{founder} creates the new cluster")
         seen = tuple(vote for name, vote in votes.items() if name != founder)
         request = self._request if plan.source.needs_secrets else self._request.public

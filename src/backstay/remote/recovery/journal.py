@@ -36,7 +36,7 @@ class ClusterJournal(Journal):
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
         super().__init__(path, lines, disk, clock)
-        self.plan = from_json(ClusterPlan, lines[0]["plan"])
+        self.plan = from_json(ClusterPlan, journal_lines.plan_fields(lines))
         (self.own,) = (host for host in self.plan.hosts if host.host == lines[0]["host"])
         self.components = from_json(tuple[Component, ...], lines[0]["components"])
 
@@ -126,7 +126,7 @@ def store_plan(session: Session, plan: ClusterPlan, own: PlannedHost) -> None:
         return
     after = max((path.parent.name for path in journal_lines.paths(host.path(host_journals.DIRECTORY))), default="")
     components = find_api_components(host, discover(host.root)) if own.action is Action.RESTART_API_SERVER else ()
-    fields = {"plan": plan, "host": own.host, "after": after, "components": components}
+    fields = {**host_journals.encode_plan(plan), "host": own.host, "after": after, "components": components}
     ClusterJournal.create(directory, session.disk, session.clock, **to_json(fields))
 
 

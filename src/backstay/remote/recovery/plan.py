@@ -94,6 +94,8 @@ class ClusterPlan:
     """The StatefulSet that is scaled to 0."""
     keeps_leases: bool = True
     """Earlier releases kept all leases, and their plans lack this field."""
+    unreadable: tuple[str, ...] = ()
+    """The values that an API server will not decrypt, for people."""
 
     def doing(self, *actions: Action) -> list[PlannedHost]:
         """The hosts with one of these actions."""

@@ -20,6 +20,7 @@ from backstay.history.heads import KnownState
 from backstay.host.member.interface import Obstacle
 from backstay.recover import RecoverPlan
 from backstay.recover.data_stamp import data_has_changed
+from backstay.recover.host.encryption_keys import HostKeys, KeyPlan
 from backstay.recover.host.reachability import find_obstacles, refuse_unreachable
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.choice import Ask, source_unclear
@@ -27,6 +28,7 @@ from backstay.recover.sources.inventory import describe
 from backstay.recover.sources.reader import LOCKED
 from backstay.remote.hosts import Hosts
 from backstay.remote.recovery.connections import blocked_connections
+from backstay.remote.recovery.encryption_keys import read_keys
 from backstay.remote.recovery.inspection import Role, ask_members, has_changed, has_gone_back, is_serving
 from backstay.remote.recovery.observer import Observation, is_entry_of, observe_members, with_sources
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
@@ -57,6 +59,9 @@ class Planner:
         self._refusals, self._gone = Refusals(hosts, gone), gone
         self._seen = Observation({}, ())
         self._with_secrets: set[str] = set()
+        self._api_servers: dict[str, HostKeys] = {}
+        self.keys: dict[str, KeyPlan] = {}
+        """After `plan`: the new EncryptionConfiguration of each host that needs one. It is secret, so the plan does not have it."""
 
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:
         """The plan that gives all hosts the `wanted` data, or the best data. If that is unclear, `ask` lets a person choose.
@@ -232,7 +237,8 @@ class Planner:
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
         """The plan to create a new cluster from the `wanted` source, on the first of `places` that has it."""
-        founder, (preview, exact, has_own_log) = self._find_founder(places, wanted)
+        founder, (preview, exact, has_own_log, keys) = self._find_founder_with_keys(places, wanted)
+        self.keys = {name: planned for name, planned in keys.items() if planned.text}
         chosen = _source_of(preview, self._seen.state, founder, has_own_log=has_own_log)
         state = replace(self._seen.state, sources=(*self._seen.state.sources, chosen))
         verdict = table.decide(state, table.Request(source=chosen, is_named=is_named, gone=self._gone))
@@ -255,7 +261,10 @@ class Planner:
         plan = replace(
             self._plan_of({**actions, founder: Action.BOOTSTRAP}),
             source=source,
-            **notice_fields(self._notices(preview, founder)),
+            **notice_fields(
+                (*_once({name: one.notices for name, one in keys.items()}), *self._notices(preview, founder))
+            ),
+            unreadable=(*preview.unreadable, *_once({name: one.unreadable for name, one in keys.items()})),
             situation=_situation(members, is_named=is_named),
         )
         plan = self._guarded(plan, state, members, ())
@@ -317,6 +326,18 @@ class Planner:
 
     # Previews
 
+    def _find_founder_with_keys(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
+        """`_find_founder`, with the keys of all API servers. A missing key may be in a backup that needs the secrets."""
+        installed = [member.host for member in self._seen.having(Role.MEMBER, Role.API_SERVER)]
+        answers = self._hosts.run(lambda host: host.call(read_keys, self._request.public), installed)
+        self._api_servers = {name: keys for name, keys in answers.items() if keys is not None}
+        founder, preview = self._find_founder(places, wanted)
+        lacks_keys = any(keys.unreadable for keys in preview.keys.values())
+        if lacks_keys and self._request.has_secrets and founder not in self._with_secrets:
+            self._with_secrets.add(founder)
+            preview = self._preview(self._hosts[founder], wanted)
+        return founder, preview
+
     def _find_founder(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
         """The first host that has the latest state of the source. The secrets are sent only if none can read it without them."""
         answers = self._hosts.attempt(partial(self._preview, wanted=wanted), places)
@@ -356,7 +377,9 @@ class Planner:
         )
         elsewhere, accounted_for = self._seen.seen_from(host.name), self._plan_of({}).accounted_for
         request, selection = self._request_for(host.name), self._refusals.selection
-        return host.call(preview_bootstrap, request, wanted, elsewhere, lines, accounted_for, host.name, selection)
+        return host.call(
+            preview_bootstrap, request, wanted, elsewhere, lines, accounted_for, host.name, selection, self._api_servers
+        )
 
     def _preview_others(self, plan: ClusterPlan, first: str, source: SourceOptions) -> tuple[str, ...]:
         """The warnings of the other hosts that will be stopped. Raises the error of one that could not start again."""
@@ -386,6 +409,15 @@ def _situation(members: Members, *, is_named: bool) -> str:
     if is_named:
         return f"etcd serves on {serving}, and this recovery replaces its data"
     return f"etcd serves on {serving}, but no majority has all data of the cluster"
+
+
+def _once(lines_of_hosts: Mapping[str, Sequence[str]]) -> list[str]:
+    """Each line once, after the names of its hosts."""
+    hosts: dict[str, list[str]] = {}
+    for name, lines in lines_of_hosts.items():
+        for line in lines:
+            hosts.setdefault(line, []).append(name)
+    return [f"{', '.join(names)}: {line}" for line, names in hosts.items()]
 
 
 def _holders_text(state: ClusterState, source: Source) -> str:

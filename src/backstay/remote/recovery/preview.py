@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -18,6 +18,7 @@ from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import Vote, missing_votes
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import external_etcd
+from backstay.recover.host.encryption_keys import HostKeys, KeyPlan
 from backstay.recover.sources.choice import OtherHostSources
 from backstay.remote.recovery.api_servers import ApiServerHost, find_api_components
 from backstay.remote.recovery.request import Request, source_request, this_host
@@ -37,6 +38,7 @@ class Preview(NamedTuple):
     plan: RecoverPlan
     source: SourceOptions
     has_own_log: bool
+    keys: Mapping[str, KeyPlan]
 
 
 def preview_bootstrap(
@@ -48,6 +50,7 @@ def preview_bootstrap(
     accounted_for: tuple[str, ...],
     name: str,
     selection: str,
+    api_servers: Mapping[str, HostKeys],
 ) -> Preview:
     """The plan as it will be when the hosts in `seen` have stopped. Raises as `recover` does on one host.
 
@@ -59,11 +62,14 @@ def preview_bootstrap(
 
     here = this_host(session, request)
     asked = replace(bootstrap_options(request, source, seen, is_preview=True), accounted_for=accounted_for)
-    wanted = replace(source_request(here, source, elsewhere), command_for=command_for)
+    wanted = replace(source_request(here, source, elsewhere), command_for=command_for, api_servers=api_servers)
     with here.plan_bootstrap(wanted, asked) as planned:
         refuse_missing_members(planned.facts, accounted_for)
         plan = planned.plan
-        return Preview(plan=plan, source=planned.facts.choice.options, has_own_log=plan.local.reads_log_of(plan.own))
+        keys = {host: planned.options.keys[host] for host in api_servers}
+        return Preview(
+            plan=plan, source=planned.facts.choice.options, has_own_log=plan.local.reads_log_of(plan.own), keys=keys
+        )
 
 
 def preview_host(
@@ -77,7 +83,7 @@ def preview_host(
         return ()
     if url:
         with here.plan_join(source_request(here), JoinOptions(url, founder, is_guarded=False), files) as (plan, _):
-            return tuple(warnings_of(plan))
+            return (*warnings_of(plan), *(f"its API server cannot read {line}" for line in plan.unreadable))
     with here.chooser(source_request(here)) as chooser:
         staged = chooser.stage(files or None)
         found = here.facts(shall_start=True, new_files=staged)

@@ -26,6 +26,7 @@ from backstay.recover.rollback import RollbackLoss, loss_of
 from backstay.recover.states import IN_ROLLBACK
 from backstay.recover.votes import Answers
 from backstay.remote.recovery.api_servers import ApiServerHost
+from backstay.remote.recovery.encryption_keys import uninstall_keys
 from backstay.remote.recovery.journal import current_journal
 from backstay.remote.recovery.plan import Action, PlannedHost, PlannedSource
 from backstay.remote.recovery.preview import bootstrap_options, refuse_missing_members
@@ -59,7 +60,8 @@ def start_api_server(session: Session) -> None:
     """Start them again, and wait until the API server is ready."""
     host = _api_server_host(session)
     host.start()
-    host.wait_ready()
+    if not current_journal(session).plan.unreadable:
+        host.wait_ready()
 
 
 def stand_by(session: Session, request: Request) -> Survivor:
@@ -119,7 +121,7 @@ def _join(session: Session, request: Request, options: JoinOptions, files: tuple
         if (recovery := here.recovery).has_failed_for_good():  # standing by ends that join
             recovery.stand_by(plan_stand_by(here.facts(), recovery.moment(), session.host.root, recovery.aside()))
         with here.plan_join(source_request(here), options, files) as (plan, facts):
-            here.recovery.join(plan, facts.new_files)
+            here.recovery.join(plan, facts.staged)
     own = journal.recoveries(session)[-1]
     if not isinstance(own.plan, JoinPlan):
         raise _overtaken(own)
@@ -193,6 +195,7 @@ def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
     """Put the old data back, and start it: the second half of a rollback. Returns the directories with the data of the recovery."""
     journal = current_journal(session)
     plans = journal.host_journals(session)
+    uninstall_keys(session)
     this_host(session, request).recovery.rollback_all(plans)
     _api_server_host(session).start()
     return tuple(

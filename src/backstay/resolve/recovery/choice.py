@@ -5,9 +5,11 @@ from __future__ import annotations
 import contextlib
 import os
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import chain
 from pathlib import Path
 
 from backstay import errors
@@ -15,17 +17,22 @@ from backstay.backups.restore.drill_times import recall_times
 from backstay.backups.restore.drilled_files import was_drilled
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.durable.rename import move
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover
 from backstay.host.member import hold_file
-from backstay.recover import RecoverOptions, gather_host
+from backstay.kube.encryption.readability import check_source, check_store
+from backstay.recover import JoinFacts, RecoverOptions, gather_host
 from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.bootstrap.old_cluster import answers_at_once
 from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
+from backstay.recover.host.encryption_keys import HostKeys, KeyPlan, key_names, plan_keys, read_host_keys, stage_keys
 from backstay.recover.host.facts import HostFacts, files_of
+from backstay.recover.host.kubernetes_release import release_notices
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import Candidate, Kind
@@ -42,7 +49,7 @@ from backstay.recover.sources.choice import (
 from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.directories import find_directories
 from backstay.recover.sources.member import LocalMember, local_member
-from backstay.recover.sources.reader import Reader, Reading
+from backstay.recover.sources.reader import Reader, Reading, caught
 from backstay.repository.points.companions import CompanionFile
 from backstay.repository.points.selection import LATEST
 from backstay.resolve.recovery.own_backups import former_members, remembered_members
@@ -50,7 +57,9 @@ from backstay.resolve.recovery.sources import Found, RecoverySources
 from backstay.resolve.sources import Sources
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
+from backstay.sources.live import LiveSource
 from backstay.telemetry import Progress, Reporter
+from backstay.verdict.state import HERE
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +74,8 @@ class SourceRequest:
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     defers: bool = False
     """Whether the choice may be an `UnreadBackup`."""
+    api_servers: Mapping[str, HostKeys] = field(default_factory=dict)
+    """For the preview of `recover --hosts`, which installs missing keys itself: the keys of each host that is not new."""
 
 
 class SourceChooser(Closing):
@@ -101,7 +112,12 @@ class SourceChooser(Closing):
         )
         member = local_member(facts.etcd, found, files)
         assert member.files is not None
-        reader, choice = self._choose(
+        api_servers = dict(self._request.api_servers)
+        if facts.api_server_port and (staged or not api_servers) and (own := read_host_keys(files, found)):
+            api_servers[HERE] = own
+        if any(keys.path for keys in api_servers.values()):  # only the records show which keys they need
+            self._request = replace(self._request, defers=False)
+        reader, reading, choice = self._choose(
             found, member, facts.etcd, _beside(facts), options, refuse_running=lambda: refuse_in_use(facts, self._clock)
         )
         options = replace(
@@ -111,16 +127,72 @@ class SourceChooser(Closing):
             drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
             is_drilled=was_drilled(self._search.state_directory, choice.facts.sha256, options.program),
         )
+        keys = self._plan_keys(api_servers, reading, choice)
+        choice = replace(choice, notices=(*release_notices(reading, files, found), *choice.notices))
         fetched = choice.local.fetched
         reader.release(kept=fetched)
-        if staged is not None:
-            if fetched is None:
-                fetched = reader.new_directory()
-                choice = replace(choice, local=replace(choice.local, fetched=fetched))
-            move(staged.staged.root, fetched / new_host.FILES)
-            staged = FilesOfNewHost(host.root, fetched / new_host.FILES, staged.relocation)
+        lacks_keys = HERE in keys and bool(keys[HERE].text)
+        if staged is not None or lacks_keys:
+            fetched = fetched or reader.new_directory()
+            choice = replace(choice, local=replace(choice.local, fetched=fetched))
+            if staged is not None:
+                move(staged.staged.root, fetched / new_host.FILES)
+                files = staged = FilesOfNewHost(host.root, fetched / new_host.FILES, staged.relocation)
+            if lacks_keys:
+                keys[HERE] = stage_keys(keys[HERE], files, fetched / new_host.FILES, LocalDisk())
         facts = replace(facts, disk=host.disk(facts.data_directory))
-        return replace(options, snapshot=choice.local.path, choice=choice, host_facts=facts, new_files=staged)
+        return replace(
+            options, snapshot=choice.local.path, choice=choice, host_facts=facts, new_files=staged, keys=keys
+        )
+
+    def _plan_keys(
+        self, api_servers: Mapping[str, HostKeys], reading: Reading, choice: SourceChoice
+    ) -> dict[str, KeyPlan]:
+        """What each of the `api_servers` needs to decrypt the source. Without any, a notice names the keys of older data."""
+        if reading.unread is not None or not (
+            api_servers or (choice.why_incomplete and choice.facts.kubernetes_prefix)
+        ):
+            return {}
+        self._progress.begin("checking the encrypted values", None)
+        check = partial(check_store, reading.store)
+        if not api_servers:
+            names = key_names(check(None).unreadable)
+            notice = f"check that each API server has {names}, with which this data is encrypted"
+            return {HERE: KeyPlan(notices=(notice,))} if names else {}
+        of_hosts = [keys.text for keys in api_servers.values()]
+        plans = {
+            keys: plan_keys(keys, check, chain(of_hosts, self._search.saved_keys(choice.companions)))
+            for keys in set(api_servers.values())
+        }
+        return {name: plans[keys] for name, keys in api_servers.items()}
+
+    def keys_to_join(self, facts: JoinFacts, stopped: HostPlan | None) -> tuple[KeyPlan, FilesOfNewHost | None]:
+        """What this host's API server needs to decrypt the cluster that it joins, and all files that the join installs.
+
+        Reading everything would burden a cluster that lacks a member, so only its Secrets are checked.
+        """
+        staged, credentials = facts.new_files, facts.etcd.credentials
+        files = staged or files_of(self._host, stopped)
+        found = discover(self._host.root, files=files)
+        if facts.api_server_port is None or (own := read_host_keys(files, found)) is None:
+            return KeyPlan(), staged
+
+        def saved() -> Iterator[str]:
+            self._search.recall(facts.etcd)
+            self._search.known(found, facts.etcd.client_urls, None)
+            yield from self._search.saved_keys()
+
+        options = ConnectionOptions.of([facts.url], staged.credentials(credentials) if staged else credentials)
+        with LiveSource(Client(options, clock=self._clock)) as cluster:
+            check = partial(check_source, cluster, below=f"{own.etcd_prefix}/secrets/".encode())
+            keys = caught(lambda: plan_keys(own, check, saved()))
+        if isinstance(keys, errors.BackstayError):
+            notice = f"it is unknown whether {own.path} decrypts the Secrets of that cluster: {keys.what}"
+            return KeyPlan(notices=(notice,) if own.path else ()), staged
+        if not keys.text:
+            return keys, staged
+        staged = staged or FilesOfNewHost(self._host.root, self._new_directory(_beside(facts)) / new_host.FILES)
+        return stage_keys(keys, files, staged.staged.root, LocalDisk()), staged
 
     def compare(self, facts: HostFacts, stopped: HostPlan | None) -> SourceComparison:
         """All sources of this host, for a choice among several hosts."""
@@ -134,7 +206,7 @@ class SourceChooser(Closing):
         options = replace(options, unpacking=unpacking)
         found = discover(host.root)
         member = local_member(found.chosen, found, HostFiles(host.root))
-        _, choice = self._choose(found, member, found.chosen, self._request.sources.access.scratch(), options)
+        _, _, choice = self._choose(found, member, found.chosen, self._request.sources.access.scratch(), options)
         local = choice.local
         if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
             raise errors.DIRECTORY_IN_USE.error(
@@ -159,7 +231,7 @@ class SourceChooser(Closing):
         beside: Path,
         options: RecoverOptions,
         refuse_running: Callable[[], None] = lambda: None,
-    ) -> tuple[Reader, SourceChoice]:
+    ) -> tuple[Reader, Reading, SourceChoice]:
         """All sources are gathered; --from and --at only narrow the choice. `refuse_running` guards the member's own files."""
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named
@@ -172,7 +244,11 @@ class SourceChooser(Closing):
             if is_own and self._is_plain_path() and not options.is_stopped_first:
                 refuse_running()
             reading = self._read_named(comparison, named)
-        return reader, choose(comparison, reading, is_named=named is not None, elsewhere=self._request.elsewhere)
+        return (
+            reader,
+            reading,
+            choose(comparison, reading, is_named=named is not None, elsewhere=self._request.elsewhere),
+        )
 
     def _gather(
         self,
@@ -270,11 +346,14 @@ class SourceChooser(Closing):
         """The files that this new host gets. A recovery may take over the directory above them."""
         if companions is None:
             return None
-        beside = _existing(self._host.path("/var/lib"))
-        refuse_unwritable(beside)
-        scratch = self._cleanup.enter_context(scratch_directory(beside, in_clear=True)) / "new-host"
-        scratch.mkdir(mode=0o700)
+        scratch = self._new_directory(_existing(self._host.path("/var/lib")))
         return new_host.stage(companions, scratch, self._host, LocalDisk(), self._clock.now())
+
+    def _new_directory(self, beside: Path) -> Path:
+        refuse_unwritable(beside)
+        directory = self._cleanup.enter_context(scratch_directory(beside, in_clear=True)) / "new-host"
+        directory.mkdir(mode=0o700)
+        return directory
 
 
 def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Candidate]:

@@ -31,6 +31,7 @@ from backstay.recover import (
     plan_join,
 )
 from backstay.recover.distributions.k0s import refuse_new_authorities
+from backstay.recover.host.encryption_keys import KeyPlan, with_keys
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.join.decision import decide_join
@@ -46,7 +47,7 @@ from backstay.runtime.wait import poll
 from backstay.telemetry import Reporter
 from backstay.verdict.description import names_of
 from backstay.verdict.membership import serving_without
-from backstay.verdict.state import ClusterState
+from backstay.verdict.state import HERE, ClusterState
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Healthy, Refusing, Verdict
 
@@ -169,7 +170,7 @@ class RecoveryHost:
                 options = chooser.for_host(replace(self.options(asked), program=found), stopped)
                 facts = gather_facts(options, tools.host, tools.clock, tools.progress, stopped)
                 facts = replace(facts, warnings=(*facts.warnings, *self._check_k0s(facts)))
-                plan = make_plan(facts, options, began, tools.host.root)
+                plan = with_keys(make_plan(facts, options, began, tools.host.root), options.keys.get(HERE, KeyPlan()))
             yield PlannedBootstrap(plan, facts, options)
 
     @contextmanager
@@ -182,7 +183,9 @@ class RecoveryHost:
         with self.chooser(request) as chooser:
             with recovery.planning(ignores_join=tools.has_driver):
                 facts = self.join_facts(asked, chooser.stage(chooser.saved_files() if request.text else files or None))
-                plan = plan_join(facts, began, tools.host.root)
+                keys, staged = chooser.keys_to_join(facts, recovery.stopped())
+                facts = replace(facts, staged=staged)
+                plan = with_keys(plan_join(facts, began, tools.host.root), keys)
             yield plan, facts
 
     def join_facts(self, asked: JoinOptions, new_files: FilesOfNewHost | None) -> JoinFacts:

@@ -6,7 +6,7 @@ A location that cannot be opened becomes a candidate with a problem, so that the
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.backups.companions.paths import ENCRYPTION
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form
 from backstay.crypto.key_slots import AgeIdentity
@@ -43,6 +44,7 @@ from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.object_names import DESCRIPTION
+from backstay.repository.points.companions import CompanionFile
 from backstay.repository.points.selection import LATEST, choose, choose_point
 from backstay.repository.repository import Repository
 from backstay.resolve.buckets import download_snapshot, explain_address, is_address
@@ -108,6 +110,7 @@ class RecoverySources(Closing):
         self._sources = replace(sources, access=replace(access, config=config))
         self._host, self._clock, self._reporter, self._progress = host, clock, reporter, progress
         self._opened = ExitStack()
+        self._listed_backups: list[Backups] = []
         self.own_backups: list[list[LastBackup]] = []
         """What this host remembers of the backups of its etcd, after `recall`."""
         self.state_directory = state_directory_below(host.root, sources.access)
@@ -192,6 +195,13 @@ class RecoverySources(Closing):
         )
         stand_in = unreachable(newest.name, problem)
         return [replace(stand_in, id=newest.id, options=SourceOptions("FILE"), remembered=newest, time=newest.time)]
+
+    def saved_keys(self, first: Callable[[], Sequence[CompanionFile]] = tuple) -> Iterator[str]:
+        """The EncryptionConfigurations among the files `first`, then in each readable backup of the repositories opened so far."""
+        self._progress.begin("looking for encryption keys in the backups", None)
+        for read in (first, *(read for backups in self._listed_backups for read in backups.saved_files())):
+            if not isinstance(files := caught(read), BackstayError):
+                yield from (file.content.decode(errors="replace") for file in files if file.listed.kind == ENCRYPTION)
 
     def _why_silent(self, folder: Path | None) -> BackstayError | None:
         if folder is not None and silent_mounts.is_below(folder, self.silent):
@@ -371,7 +381,7 @@ class RecoverySources(Closing):
             _refuse_other_root(repository, access)
             return access.identities()
 
-        return Backups(
+        backups = Backups(
             name=name,
             repository=repository,
             points=points,
@@ -386,6 +396,8 @@ class RecoverySources(Closing):
                 if one.is_rolled_back and one.is_recorded
             },
         )
+        self._listed_backups.append(backups)
+        return backups
 
     def _state(self, backups: Backups, at: str) -> State:
         """The state for --at. As in `kube get`, a time between two backups is found in the history of the later backup."""

@@ -188,7 +188,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 @switch_option(
     "--skip-preflight",
     help="Continue although the control plane may not start again, because of an image, the container runtime, the kubelet, "
-    "a setting or a certificate. With --statefulset: you have paused the operator, Argo CD or Flux.",
+    "a setting, a certificate or a missing encryption key. With --statefulset: you have paused the operator, Argo CD or Flux.",
 )
 @source_options
 def command(

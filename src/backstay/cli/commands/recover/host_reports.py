@@ -30,7 +30,10 @@ def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
     ]
     steps = f"Steps:\n{bullets(_steps(plan))}"
     facts = _join_rows(plan) if plan.source is None else _bootstrap_rows(plan, plan.source)
-    summary = [columns(("HOST", "MEMBER", "STATE", "PLAN"), rows), pairs(facts)]
+    summary = [
+        columns(("HOST", "MEMBER", "STATE", "PLAN"), rows),
+        pairs([*facts, *reports.unreadable_rows(plan.unreadable)]),
+    ]
     return reports.plan_screen(plan, plan.situation, [steps], summary, in_full=in_full)
 
 

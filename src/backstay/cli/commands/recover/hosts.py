@@ -13,7 +13,13 @@ import click
 from backstay import errors
 from backstay.backups.deploy.environment import storage_variables
 from backstay.cli.commands.recover import host_reports as texts
-from backstay.cli.commands.recover.prompts import ask_for_source, show_plan, show_report, wants_details
+from backstay.cli.commands.recover.prompts import (
+    ask_for_source,
+    confirm_unreadable,
+    show_plan,
+    show_report,
+    wants_details,
+)
 from backstay.cli.commands.recover.reports import question
 from backstay.cli.commands.recover.request import NewData, RecoverRequest, Rollback, parse_request
 from backstay.cli.commands.recover.rollback import confirm_rollback
@@ -66,11 +72,13 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
             call, progress, plan, lambda: texts.plan_text(plan, in_full=wants_details(call)), has_heading=True
         ):
             return ExitStatus.OK
+        confirm_unreadable(call, plan.unreadable, skip=options.skip_preflight or planner is None)
         if planner is not None or plan.replaces_serving:
             _confirm(call, plan, options.cluster_name)
         with outliving_the_terminal():
             if planner is not None:
                 planner.refuse_changes(plan)
+                driver.send_keys(plan, planner.keys)
             report = driver.recover(plan)
             progress.finish()
     doctor = suggest(OWN, "backstay doctor {}", hosts.option)

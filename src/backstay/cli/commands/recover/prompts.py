@@ -47,6 +47,7 @@ from backstay.recover.bootstrap import new_data
 from backstay.recover.bootstrap.facts import RecoverFacts
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import SAVE_NOW
+from backstay.recover.host.encryption_keys import unreadable_error
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.reader import caught
 from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder, stop_order_warning
@@ -112,6 +113,7 @@ class Conversation:
             with self._building(plan, facts.choice) as build:
                 typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
                 refuse_unasked(facts, typed, options.gone)
+                confirm_unreadable(self.call, plan.unreadable, skip=self.here.tools.skip_preflight)
                 others = sum(not row.problem for row in plan.sources[1:])
                 self.call.confirm(texts.question("Recover", others, in_full=wants_details(self.call)))
                 return self.carry_out(partial(self._begin, plan, facts, options, typed, build))
@@ -159,10 +161,11 @@ class Conversation:
                 return ExitStatus.OK
             typed = self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy))
             refuse_healthy_member(facts, typed)
+            confirm_unreadable(self.call, plan.unreadable, skip=self.here.tools.skip_preflight)
             self.call.confirm(texts.question("Join", in_full=wants_details(self.call)))
             if self._has_asked:
                 refuse_healthy_member(self.here.join_facts(options, facts.new_files), typed)
-            return self.carry_out(lambda: self.recovery.join(plan, facts.new_files))
+            return self.carry_out(lambda: self.recovery.join(plan, facts.staged))
 
     def roll_back(self, before: str, answers: Answers) -> None:
         """Undo the last recovery, or the one with the id `before`."""
@@ -296,6 +299,15 @@ def show_report(call: Call, report: object, text: Callable[[], str], problem: st
     ending = f"\n\n{paragraph(f'Not healthy yet: {problem}. Run `{doctor}`')}" if problem else ""
     call.show(report, lambda: text() + ending)
     return ExitStatus.VERIFICATION_FAILED if problem else ExitStatus.OK
+
+
+def confirm_unreadable(call: Call, unreadable: Sequence[str], *, skip: bool) -> None:
+    """Raise `START_PREVENTED` unless a person accepts the `unreadable` values. --yes does not: a running cluster would stop."""
+    if not unreadable or skip:
+        return
+    question = "The API server may not become ready with unreadable objects. Continue?"
+    if call.yes or not sys.stdin.isatty() or not click.confirm(question, err=True):
+        raise unreadable_error(unreadable)
 
 
 def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> int | None:

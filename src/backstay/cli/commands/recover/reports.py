@@ -88,9 +88,15 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
     is_whole = is_k0s or set(names) == {ETCD, API_SERVER, *CONTROLLERS}
     what = "etcd and the control plane" if is_whole else ", ".join(names)
     return [
+        *unreadable_rows(plan.unreadable),
         ("Restarts", f"{what}, for about {counted(max(1, round(plan.seconds)), 'second')}"),
         ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
     ]
+
+
+def unreadable_rows(unreadable: Sequence[str]) -> list[tuple[str, object]]:
+    """The rows about the values for which nobody has a key."""
+    return [("Unreadable", line) for line in unreadable]
 
 
 def notes(lines: Sequence[str]) -> list[str]:

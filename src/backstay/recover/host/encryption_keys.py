@@ -1,0 +1,166 @@
+"""Plans that a host's API server can decrypt the recovered data. Otherwise it would never become ready.
+
+Keys that its EncryptionConfiguration lacks come from the backups. The new file is installed like those of a new host, so a
+rollback puts the old one back. No plan and no journal contains a key.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cache
+from pathlib import Path
+from typing import TypeVar
+
+from backstay import errors
+from backstay.backups.companions.paths import ENCRYPTION
+from backstay.backups.companions.places import layout_of, places_of
+from backstay.cluster.api_server import read_api_server
+from backstay.durable import Disk, rewrite
+from backstay.errors.suggest import advice
+from backstay.host.discovery import EtcdHost, HostFiles
+from backstay.kube.encryption import Decryption, read_configuration
+from backstay.kube.encryption.missing_keys import with_missing_keys
+from backstay.kube.encryption.providers import KeyProvider, NamedKey
+from backstay.kube.encryption.readability import Readability, ValueGroup
+from backstay.kube.keys import REGISTRY, clean_prefix
+from backstay.recover.host.new_host import HostFile, InstallingPlan, copy_file
+from backstay.recover.host.plan import PlannedStep
+from backstay.sources.key_text import key_text
+from backstay.text.plural import counted
+
+Plan = TypeVar("Plan", bound=InstallingPlan)
+Check = Callable[[Decryption | None, Sequence[str]], Readability]
+"""Reads the recovered data with a configuration, below these prefixes."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostKeys:
+    """The EncryptionConfiguration of an API server. `path` is empty if it has none, and `text` also if the file is missing."""
+
+    path: str = ""
+    text: str = field(default="", repr=False)
+    etcd_prefix: str = REGISTRY
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyPlan:
+    """The new `text` of the file at `path`; empty if it stays. `unreadable` describes the values for which nobody has a key."""
+
+    path: str = ""
+    text: str = field(default="", repr=False)
+    notices: tuple[str, ...] = ()
+    unreadable: tuple[str, ...] = ()
+
+
+def read_host_keys(files: HostFiles, found: EtcdHost) -> HostKeys | None:
+    """The keys of the API server that this host has; None if they are unknown."""
+    try:
+        server = read_api_server(found, files)
+        prefix = server.flags.get("etcd-prefix", REGISTRY) if server is not None else REGISTRY
+        places = places_of(layout_of(files, found) or "etcd", files, found)
+        path = next((place.pattern for place in places if place.kind == ENCRYPTION), "")
+        text = files.read(path) if path and files.may_exist(path) else ""
+    except (OSError, ValueError):
+        return None
+    return HostKeys(path=path, text=text, etcd_prefix=clean_prefix(prefix))
+
+
+def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
+    """What `host` needs to read the data. `saved` yields other configurations, the best one first, and is read only as needed."""
+
+    @cache
+    def find_unreadable(text: str) -> tuple[ValueGroup, ...]:
+        result = check(read_configuration(text, host.path) if text else None, [host.etcd_prefix])
+        return tuple(group for group in result.unreadable if group.resource)  # other prefixes belong to other clusters
+
+    try:
+        missing = find_unreadable(host.text)
+    except errors.EncryptionConfigInvalid as problem:
+        return KeyPlan(unreadable=(f"{problem.where} is not valid: {problem.why}",))
+    if not missing:
+        return KeyPlan()
+    text, others = host.text, _valid(saved)
+    if host.path and (base := text or next(others, "")):
+        text = with_missing_keys(base, others, find_unreadable)
+    left = find_unreadable(text)
+    plan = KeyPlan(path=host.path, unreadable=tuple(_describe(group, host) for group in left))
+    if text == host.text:
+        return plan
+    added = key_names(group for group in missing if group not in left) or "the keys of the backup"
+    notices = [f"the API server needs {added} to read this data, so backstay adds that to {host.path}"]
+    if host.text and not _first_keys(host.text) <= _first_keys(text):
+        notices.append(
+            "the added key has the name of the present one, so it must come first, and encrypts new objects too"
+        )
+    return replace(plan, text=text, notices=tuple(notices))
+
+
+def key_names(groups: Iterable[ValueGroup]) -> str:
+    """The keys of these values, for people."""
+    return ", ".join(dict.fromkeys(map(_key_name, groups)))
+
+
+def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> KeyPlan:
+    """Write the new file below `staged`, with the owner and mode of the old one. Returns `keys` with the path behind any link."""
+    old = files.readable_path(keys.path).resolve()
+    is_staged = old.is_relative_to(staged.resolve())  # on a new host
+    path = "/" + os.path.relpath(old, (staged if is_staged else files.root).resolve())
+    new = HostFiles(staged).path(path)
+    if old.exists() and not is_staged:
+        copy_file(old, new, disk)
+    rewrite(disk, new, keys.text.encode(), mode=0o600)
+    return replace(keys, path=path)
+
+
+def with_keys(plan: Plan, keys: KeyPlan) -> Plan:
+    """`plan` with the step that installs the staged `keys` while the API server is stopped. A new host has that step already."""
+    plan = replace(plan, notices=(*keys.notices, *plan.notices), unreadable=keys.unreadable)
+    if not keys.text or plan.files:
+        return plan
+    steps = list(plan.steps)
+    step = PlannedStep("files", f"add the missing keys to {keys.path}, and keep the old file beside the journal", 0.0)
+    steps.insert([step.name for step in steps].index("exchange"), step)
+    return replace(plan, steps=tuple(steps), files=(HostFile(keys.path, replaces=True),))
+
+
+def unreadable_error(unreadable: Sequence[str]) -> errors.BackstayError:
+    """The error if nobody accepts that these values stay unreadable."""
+    return errors.START_PREVENTED.error(
+        "the API server could not read this data, so backstay has stopped nothing",
+        why="\n".join(unreadable),
+        next_step=advice(
+            "add the key to the API server's EncryptionConfiguration, or choose other data. If a backup has the key, add "
+            "--identity; `backstay restore REPO --companions DIR` writes its files. To recover without the key, add "
+            "--skip-preflight"
+        ),
+    )
+
+
+def _valid(configurations: Iterable[str]) -> Iterator[str]:
+    seen = set()
+    for text in configurations:
+        if text not in seen:
+            seen.add(text)
+            try:
+                read_configuration(text, "")
+            except errors.EncryptionConfigInvalid:
+                continue
+            yield text
+
+
+def _first_keys(text: str) -> set[NamedKey]:
+    """The keys that encrypt new values."""
+    first = (providers[0] for _, providers in read_configuration(text, "").resources())
+    return {provider.keys[0] for provider in first if isinstance(provider, KeyProvider)}
+
+
+def _key_name(group: ValueGroup) -> str:
+    return f"the {group.provider} key `{group.key_name}`" if group.label else "the provider `identity`"
+
+
+def _describe(group: ValueGroup, host: HostKeys) -> str:
+    why = group.outcome.value if host.path else "the API server has no --encryption-provider-config"
+    objects = f"{counted(len(group.etcd_keys), 'object')} of {group.resource}, such as {key_text(group.etcd_keys[0])}"
+    return f"{objects}: encrypted with {_key_name(group)}, but {why}"

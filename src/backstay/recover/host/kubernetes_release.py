@@ -1,0 +1,48 @@
+"""Notices that the recovered data is from another release of Kubernetes than the host's manifests, as after a failed upgrade."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterable, Iterator
+
+from backstay.backups.companions.paths import MANIFEST
+from backstay.errors.suggest import OWN, options, suggest
+from backstay.host.control_plane import API_SERVER
+from backstay.host.discovery import EtcdHost, HostFiles
+from backstay.host.discovery.pod_manifest import read_pod, version_of
+from backstay.recover.sources.reader import Reading, caught
+from backstay.sources.stored import StoredSource
+
+_KUBEADM_CONFIG = b"/registry/configmaps/kube-system/kubeadm-config"
+_VERSION = re.compile(rb"kubernetesVersion: v(\d+\.\d+\.\d+)")
+
+
+def release_notices(source: Reading, files: HostFiles, found: EtcdHost) -> Iterator[str]:
+    """A notice if the releases differ. Data with a member's log is as new as the host, whichever backup it begins with."""
+    present = _release_in(files.read_bytes(files.host_path(pod.path)) for pod in found.pods_running(API_SERVER))
+    if not present or source.local.files is not None:
+        return
+    companions, backup = caught(source.candidate.companions), (source.candidate.backup or source.candidate).options
+    listed = companions if isinstance(companions, Iterable) else ()
+    if saved := _release_in(file.content for file in listed if file.listed.kind == MANIFEST):
+        at = options("--at", [backup.at] if backup.at else [])
+        command = suggest(OWN, "sudo backstay restore {}{} --companions {}", backup.text, at, f"kubernetes-{saved}")
+        where = f"`{command}` writes the saved ones into a new directory"
+    else:
+        saved, where = _release_by_kubeadm(source), "`kubeadm upgrade` keeps the earlier ones in /etc/kubernetes/tmp"
+    if saved and saved != present:
+        yield f"this data is from Kubernetes {saved}, but the host keeps its manifests of {present}; {where}"
+
+
+def _release_in(manifests: Iterable[bytes]) -> str:
+    for manifest in manifests:
+        with contextlib.suppress(ValueError):  # another pod
+            return version_of(read_pod(manifest.decode()).container_of(API_SERVER).image)
+    return ""
+
+
+def _release_by_kubeadm(source: Reading) -> str:
+    item = StoredSource(source.store).get(_KUBEADM_CONFIG) if source.unread is None else None
+    found = _VERSION.search(item.value) if item is not None else None
+    return found[1].decode() if found else ""

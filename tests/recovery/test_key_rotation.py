@@ -1,0 +1,113 @@
+"""A recovery to a time before the key for Secrets was rotated. `tests/kubernetes` does that under a real API server."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from backstay import errors
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.hosts.laptop import Laptop
+from tests.support.hosts.three_hosts import Hosts, refused
+from tests.support.hosts.writing_hosts import hosts, laptop, writing
+from tests.support.incidents.recoveries import fill, save
+from tests.support.kubernetes.encrypted_values import configuration, secrets
+
+__all__ = ["hosts", "laptop"]
+
+FILE = f"{PKI}/encryption.yaml"
+OLD, NEW = "aescbc:one:a", "aescbc:two:b"
+
+
+def use_key(key: str, *planes: ControlPlane) -> None:
+    """Give the API servers only this key, and write all Secrets with it."""
+    for plane in planes:
+        plane.path(FILE).write_text(configuration(key, "identity"))
+        plane.give_api_server(f"--encryption-provider-config={FILE}")
+        plane.wait_ready()
+    with planes[0].client() as client:
+        for etcd_key, value in secrets(key):
+            client.kv.put(etcd_key, value)
+
+
+def has_old_key(plane: ControlPlane) -> bool:
+    return "name: one" in plane.path(FILE).read_text()
+
+
+def back_up(host: ProtectedHost) -> None:
+    host.configure()
+    assert host.run("backup", "near", "--with-companions", "kubeadm") == 0
+
+
+@pytest.mark.integration
+def test_one_host_gets_the_key_from_any_backup_or_stops_nothing(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        use_key(OLD, plane)
+        fill(plane, 5)
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        back_up(host)
+        save(plane, tmp_path / "old.db")
+        use_key(NEW, plane)
+        rotated, running = plane.path(FILE).read_text(), plane.kubelet.process("kube-apiserver")
+        back = ("recover", "--from", tmp_path / "old.db", "--cluster-name", plane.name, "--yes")
+
+        host.near.rename(tmp_path / "away")
+        assert host.run(*back) == errors.START_PREVENTED.exit_status
+        assert "3 objects of secrets" in host.err
+        assert plane.kubelet.process("kube-apiserver") == running
+        (tmp_path / "away").rename(host.near)
+
+        assert host.run(*back) == 0, host.err
+        assert has_old_key(plane)
+        assert host.run("recover", "--rollback", "--yes") == 0, host.err
+        assert plane.path(FILE).read_text() == rotated
+
+
+def test_every_host_gets_the_key_and_a_rollback_takes_it_away(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+    use_key(OLD, *hosts)
+    safe = ProtectedHost(hosts["cp1"], tmp_path / "safe")
+    back_up(safe)
+    save(hosts["cp1"], tmp_path / "old.db")
+    with writing(hosts):
+        use_key(NEW, *hosts)
+        back = ("recover", "--yes", "--cluster-name", "cp1", "--from")
+        assert laptop.error(*back, tmp_path / "old.db")["code"] == "start-prevented"
+    assert laptop.run(*back, safe.near, "--at", "latest", "--identity", safe.key).returncode == 0
+    assert all(map(has_old_key, hosts))
+    laptop.json("recover", "--rollback", "--yes")
+    assert not any(map(has_old_key, hosts))
+
+
+def test_a_host_that_joins_by_hand_needs_the_keys_of_that_cluster(hosts: Hosts, tmp_path: Path) -> None:
+    late = hosts["cp2"]
+    use_key(OLD, late)
+    safe = ProtectedHost(late, tmp_path / "safe")
+    back_up(safe)
+    late.path(FILE).write_text(configuration(NEW, "identity"))
+    join = ("--join", hosts["cp1"].endpoint, "--cluster-name", "cp2")
+    assert "the aescbc key `one`" in refused(late, *join)
+    assert safe.run("recover", *join, "--yes") == 0
+    assert has_old_key(late)
+
+
+def test_the_plan_names_the_release_of_a_backup_from_before_an_upgrade(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        plane.wait_ready()
+        fill(plane, 5)
+        host, manifest = ProtectedHost(plane, tmp_path / "keys", capsys), plane.manifests / "kube-apiserver.yaml"
+        back_up(host)
+        assert not any("from Kubernetes" in notice for notice in host.plan("--at", "latest")["notices"])
+        saved = manifest.read_text()
+        manifest.write_text(saved.replace(f":{newest_peer.version}-0", ":v1.34.3"))
+        (notice,) = (notice for notice in host.plan("--at", "latest")["notices"] if "manifests of 1.34.3" in notice)
+        monkeypatch.chdir(tmp_path)
+        command = notice.split("`")[1].split()
+        assert host.run(*command[2:]) == 0, host.err
+        assert [path.read_text() for path in tmp_path.glob(f"kubernetes-*/**/{manifest.name}")] == [saved]
