@@ -15,6 +15,7 @@ from backstay.errors import ExitStatus
 from backstay.host import DiskSpace, LocalHost
 from backstay.host.control_plane import STOP_ORDER
 from backstay.host.images import check_images
+from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness.peers import Peer
 from tests.support.hosts.container_runtime import PAUSE, SOCKET, Runtime, serving
 from tests.support.hosts.kubelet import ControlPlane
@@ -148,3 +149,17 @@ def test_the_certificate_of_the_api_server_is_checked(node: ControlPlane, plan: 
 def test_a_mistyped_authority_is_refused_before_anything_stops(plan: Plan, tmp_path: Path) -> None:
     status, said = plan("--cacert", str(tmp_path / "absent.crt"))
     assert status == ExitStatus.REFUSED and "absent.crt" in said
+
+
+def test_an_etcd_without_its_systemd_is_saved_before_anybody_stops_it(
+    newest_peer: Peer, node: ControlPlane, plan: Plan
+) -> None:
+    for manifest in node.manifests.iterdir():
+        manifest.unlink()
+    with EtcdProcess(newest_peer, node.data) as etcd:
+        flags = f"--data-dir=/var/lib/etcd --listen-client-urls={etcd.endpoint} --advertise-client-urls={etcd.endpoint}"
+        write(node, "/etc/systemd/system/etcd.service", f"[Service]\nExecStart=/usr/bin/etcd {flags}\n")
+        assert "stop etcd in the way that it was started" in plan()[1]
+        (node.data / "member/snap/db").unlink()
+        _, said = plan()
+    assert "do not stop etcd yet" in said and "end process" not in said

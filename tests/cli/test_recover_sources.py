@@ -419,3 +419,26 @@ def test_a_file_of_a_remote_etcd_is_told_from_those_of_an_etcd_with_default_name
     etcd = discover(tmp_path).chosen
     endpoints = ("", "http://127.0.0.1:2379", "http://10.0.0.1:2379", "http://10.0.0.2:2379")
     assert [is_from_other_etcd(endpoint, etcd, {"10.0.0.1"}) for endpoint in endpoints] == [False, False, False, True]
+
+
+@pytest.mark.parametrize("name", ["young.db", "filled.db"], ids=["of this history", "of an earlier cluster"])
+@pytest.mark.parametrize("with_key", [True, False])
+def test_an_imported_old_file_changes_no_plan(host: Host, name: str, with_key: bool) -> None:
+    host.has_directory("crashed")
+    host.configure()
+    assert host.run("backup", "near", "--from", host.has_file("last.db", 1)) == 0, host.err
+    folder = host.place / "cron"
+    folder.mkdir()
+    shutil.copy(host.past.place / name, folder / "etcd-20200101-020000.db")
+    assert host.run("import", folder, "near") == 0, host.err
+    if not with_key:
+        host.key.unlink()
+    plan = host.plan()
+    assert (plan["source"], plan["why_incomplete"]) == (str(host.data), "")
+
+
+def test_a_storage_that_was_not_read_is_not_called_empty(host: Host) -> None:
+    host.has_repository()
+    host.near.rename(host.place / "unmounted")
+    assert host.run("recover", "--plan") != 0
+    assert host.err.startswith("Error: near was not read: ")

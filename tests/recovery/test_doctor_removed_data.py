@@ -222,3 +222,15 @@ def test_the_plan_says_that_a_removed_database_cannot_be_kept(tmp_path: Path) ->
         delete(host)
         assert "its database is no longer in its data directory" in plan()
         assert "a rollback will not bring it back" in plan()
+
+
+@pytest.mark.integration
+def test_deleted_files_are_neither_called_kept_nor_rolled_back_to(tmp_path: Path) -> None:
+    with staged(CASES[0], tmp_path) as site:
+        host, file = site.subject, site.subject.root / "saved.db"
+        delete(host)
+        site.run("snapshot", "save", file)
+        assert "Old data: no database is left" in host.backstay("recover", "--from", file, "--plan").out
+        site.run("recover", "--from", file, "--cluster-name", host.name, "--yes")
+        assert "no old data" in host.backstay("recover", "--rollback", "--cluster-name", host.name, "--yes").err
+        assert host.served(30) == site.acknowledged

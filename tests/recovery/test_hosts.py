@@ -53,6 +53,7 @@ def test_silent_hosts_are_gone_only_if_a_person_says_so(hosts: Hosts, laptop: La
     laptop.hosts = "cp1"
     assert laptop.error("recover", "--yes")["code"] == "members-unaccounted"
     laptop.hosts = "cp1,cp2,cp3"
+    assert "--skip-hash-check" not in str(laptop.json("recover", "--plan", "--gone", "cp2", "--gone", "cp3")["notices"])
     report = laptop.json("recover", "--yes", "--gone", "cp2", "--gone", "cp3")
     assert not report["recovered"]["lost_nothing"], "the lost hosts may have had more"
     assert (hosts.voters(), missing(hosts["cp1"], ledger)) == (["cp1"], set())
@@ -234,3 +235,27 @@ def test_an_interrupted_recovery_ends_with_one_cluster(
         assert [write for write in old if begin < write.sent and write.answered < end] == []
     assert (hosts.same_everywhere().revision > RAISED) == (way_out == "--resume")
     assert (hosts.voters(), missing(hosts["cp3"], new if way_out == "--resume" else old)) == (EVERYBODY, set())
+
+
+def test_a_directory_that_a_person_has_given_up_is_not_offered_again(hosts: Hosts, laptop: Laptop) -> None:
+    stray = hosts["cp3"]
+    halt(stray)
+    hosts.wipe("cp3")
+    stray.write_manifests()
+    hosts.power_on("cp3")
+    stray.wait_ready()
+    with stray.client() as client:
+        client.kv.put(b"/stray", b"1")
+    laptop.json("recover", "--yes", "--from", f"cp1:{hosts['cp1'].data}", "--cluster-name", "cp3")
+    hosts.power_cut()
+    break_database(hosts["cp1"])
+    break_database(hosts["cp2"])
+    assert laptop.json("recover", "--plan")["source"]["row"]["keys"] == 20
+
+
+def test_after_gone_the_report_says_how_new_machines_join(hosts: Hosts) -> None:
+    hosts.power_cut()
+    hosts.power_on("cp1")
+    recover(hosts["cp1"], "--stand-by", "--for", "cp1")
+    report = recover(hosts["cp1"], "--gone", "cp2", "--gone", "cp3")
+    assert any(f"`{report['next_command']} --from " in line for line in report["reminders"])

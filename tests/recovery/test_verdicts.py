@@ -296,6 +296,14 @@ def test_members_that_differ_are_a_choice(hosts: Hosts, ssh: OverSsh) -> None:
     assert_serve(hosts, FIRST)
 
 
+def test_whoever_chooses_the_minority_gets_what_it_has_served(hosts: Hosts, ssh: OverSsh) -> None:
+    """Its log has the values of the majority, but that is the other choice."""
+    falsify(hosts["cp3"].data)
+    assert ssh.type(choice(ssh.run("recover", "--yes"), "cp3"), "--cluster-name", "cp3").status == 0
+    with hosts["cp1"].client() as client:
+        assert {item.value for item in client.kv.range(b"a", range_end=b"z").items} == {VALUE.upper()}
+
+
 def test_a_member_that_is_ahead_is_neither_started_nor_joined(hosts: Hosts, ssh: OverSsh, tmp_path: Path) -> None:
     """The disks of the majority went back while the third host was off, and the clients have written on."""
     cp1, cp2, cp3 = map(OnHost, hosts)

@@ -22,7 +22,7 @@ FUNCTIONS = (
     deployment.read_setup,
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
     *(lock.lock_host, lock.announce),
-    *(inspection.inspect_host, inspection.is_serving, inspection.list_sources),
+    *(inspection.inspect_host, inspection.is_serving, inspection.list_sources, inspection.wait_for_kubectl),
     *(inspection.read_log_end, inspection.hash_own_member, inspection.ask_members, inspection.find_refusal),
     *(inspection.has_changed, inspection.has_gone_back, inspection.read_files_of_member, links.connect_to),
     *(preview.preview_bootstrap, preview.preview_host, preview.read_files),

@@ -10,6 +10,7 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.host import Host
 from backstay.host.discovery import Installation, discover
 from backstay.recover import journal_lines
+from backstay.recover.states import State, state_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,6 +49,18 @@ def earlier_recoveries(host: Host, etcd: Installation | None) -> list[EarlierRec
             EarlierRecovery(record=record, is_recorded=bool(recorded), is_rolled_back=is_rolled_back, joining=joining)
         )
     return recoveries
+
+
+def given_up_directories(host: Host) -> set[Path]:
+    """The data directories that a person has given up, by joining a cluster with the member's name. Raises `FORMAT_INVALID`."""
+    given_up = set[Path]()
+    for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
+        lines = journal_lines.read(path)
+        plan = journal_lines.plan_fields(lines)
+        by_earlier_release = plan.get("may_lose_writes") and not plan.get("founder")
+        if plan.get("gives_up_data", by_earlier_release) and state_of(lines) is State.FINISHED:
+            given_up.update(Path(exchange["kept"]) for exchange in plan["exchanges"])
+    return given_up
 
 
 def expected_to_join(host: Host, etcd: Installation) -> frozenset[str]:

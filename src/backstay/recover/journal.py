@@ -50,7 +50,7 @@ DIRECTORY = journal_lines.DIRECTORY
 STANDING_BY = "--join URL --founder ID"
 """The options for a host that stands by; the first host's report has the whole command."""
 
-_ADDITIONS = ("unreadable",)
+_ADDITIONS = ("unreadable", "has_database", "gives_up_data", "keeps_served_data")
 """These fields are stored beside the plan. backstay 0.6.0 refuses a plan with an unknown field, and can work without them."""
 
 _PLANS: Mapping[Task, type[HostPlan]] = {

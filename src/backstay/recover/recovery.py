@@ -39,10 +39,12 @@ from backstay.recover.rollback import (
     AS_IT_IS,
     JOIN_IT,
     TO_ITS_END,
+    OldData,
     RollbackLoss,
     ambiguous_rollback,
     is_of_several,
     loss_of,
+    refuse_emptying,
     refuse_going_back_alone,
     refuse_unnamed,
     what_remains,
@@ -177,6 +179,16 @@ class Recovery:
             return self._tools.data_dir.resolve()
         return journal.plan.data_directory if (journal := self._newest()) is not None else None
 
+    def unreadable(self) -> tuple[str, ...]:
+        """The values for which the newest plan has found no key."""
+        journal = self._newest()
+        return journal.plan.unreadable if journal is not None and isinstance(journal.plan, InstallingPlan) else ()
+
+    def was_new_host(self) -> bool:
+        """Whether the newest plan has installed the control plane on a new machine."""
+        journal = self._newest()
+        return journal is not None and journal.plan.is_for_new_host
+
     def voter(self, name: str) -> Voter:
         """This host as a voter for the founder. `name` is the name of its member."""
         return voter_of(self._tools.host, name, self.data_directory())
@@ -301,7 +313,7 @@ class Recovery:
                 _refuse_without_old_data(journal)
                 instead = advice(AS_IT_IS) if standby is not None else _instead_of_rollback(journal)
                 refuse_going_back_alone(plan, work.credentials, work.clock, instead)
-                refuse_unnamed([loss_of(journal, work.clock)], cluster_name)
+                refuse_unnamed([self.rollback_loss(before, cluster_name)], cluster_name)
                 if journal.state is State.FINISHED:
                     self.require_restartable(journal.plan)
                 journal.advance(Event.BEGIN_ROLLBACK)
@@ -355,16 +367,21 @@ class Recovery:
                         PROCEDURES[journal.task].undo(self._work(journal))
                     journal.advance(Event.END_ROLLBACK)
 
-    def rollback_loss(self, before: str = "") -> RollbackLoss:
+    def rollback_loss(self, before: str = "", cluster_name: str = "") -> RollbackLoss:
         """The recovery that a rollback would take back, and the writes since. Raises `RECOVERY_ABSENT` if there is none.
 
         If a host stands by and was recovered earlier, it has two states to go back to. Then `before` must be the id of the earlier
         recovery: an empty `before` raises `ROLLBACK_REFUSED`, and any other id raises `RECOVERY_ABSENT`.
+        Raises as `refuse_emptying` does, unless other hosts may have the old data.
         """
         journal, _ = self._rollback_target(before)
         if journal is None or journal.state is State.ROLLED_BACK:
             raise errors.RECOVERY_ABSENT.error("this host has no recovery that could be undone")
-        return loss_of(journal, self._tools.clock)
+        loss = loss_of(journal, self._tools.clock)
+        if loss.old_data is not OldData.PRESENT and isinstance(journal.plan, RecoverPlan) and not journal.expected:
+            _refuse_without_old_data(journal)
+            refuse_emptying([loss], cluster_name)
+        return loss
 
     def recovered(self) -> str:
         """The id of the recovery that made this host a member of its cluster; "" if there is none.

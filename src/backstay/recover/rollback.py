@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from enum import StrEnum
 
 from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
@@ -18,6 +19,7 @@ from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import Credentials
 from backstay.etcd.member_addresses import own_urls_first
+from backstay.history.fingerprint import fingerprint_of
 from backstay.host.control_plane import is_locked
 from backstay.recover.bootstrap.old_cluster import stored
 from backstay.recover.bootstrap.plan import RecoverPlan
@@ -25,9 +27,12 @@ from backstay.recover.host.bootstrap_guard import has_log
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.journal import RecoveryJournal
+from backstay.recover.log_end import last_write
 from backstay.recover.peers import accepts, with_short_deadline
+from backstay.recover.sources.candidate import LocalSource, MemberFiles
+from backstay.recover.sources.reader import NEW_DATABASE_BYTES
 from backstay.recover.standby import StandByPlan
-from backstay.recover.states import IN_ROLLBACK
+from backstay.recover.states import IN_ROLLBACK, State
 from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
 from backstay.text.values import hex_id, span_text
@@ -47,6 +52,15 @@ JOIN_IT = (
 SPAN_WITHOUT_NAME = timedelta(days=1)
 
 
+class OldData(StrEnum):
+    """What a rollback would put back. Damaged data is `PRESENT` too."""
+
+    PRESENT = "present"
+    EMPTY = "empty"
+    """A cluster without keys of users, or a new machine as it was."""
+    MISSING = "missing"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RollbackLoss:
     """What one member gives up if the recovery `id` is undone, which `began` at that time (ISO 8601).
@@ -59,6 +73,8 @@ class RollbackLoss:
     began: str
     writes: int | None = 0
     seconds: int = 0
+    old_data: OldData = OldData.PRESENT
+    """Only examined after a finished recovery. An interrupted one can always be undone, so that another can begin."""
 
     @property
     def needs_name(self) -> bool:
@@ -87,7 +103,46 @@ def loss_of(journal: RecoveryJournal, clock: Clock) -> RollbackLoss:
         end = clock.now().timestamp() if is_locked(directory / "member" / "snap" / "db") else changed / 1e9
     seconds = round(abs(end - journal.began.timestamp()))
     return RollbackLoss(
-        id=plan.id, member=plan.cluster_name, began=journal.began.isoformat(), writes=writes, seconds=seconds
+        id=plan.id,
+        member=plan.cluster_name,
+        began=journal.began.isoformat(),
+        writes=writes,
+        seconds=seconds,
+        old_data=_old_data(plan) if journal.state is State.FINISHED else OldData.PRESENT,
+    )
+
+
+def _old_data(plan: HostPlan) -> OldData:
+    if plan.is_for_new_host:
+        return OldData.EMPTY
+    files = MemberFiles.of(plan.exchanges[0].kept, plan.log_directory and plan.after_exchange(plan.log_directory))
+    has_database = files.database.is_file()
+    if has_database and files.database.stat().st_size > NEW_DATABASE_BYTES:
+        return OldData.PRESENT
+    source = (
+        LocalSource(files.directory, log=files.log)
+        if last_write(files)
+        else LocalSource(files.database, skip_hash_check=True)
+    )
+    try:
+        with source.open(None) as store:
+            return OldData.EMPTY if fingerprint_of(store).is_empty else OldData.PRESENT
+    except BackstayError:
+        return OldData.PRESENT if has_database else OldData.MISSING
+
+
+def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
+    """Raise `ROLLBACK_REFUSED` if no member has old data. The `typed` name of one allows the return to an empty state."""
+    found = {loss.old_data for loss in losses}
+    is_named = any(loss.member == typed for loss in losses)
+    if not losses or OldData.PRESENT in found or (OldData.EMPTY in found and is_named):
+        return
+    anyway = f". To lose all keys anyway, add {fragment('--cluster-name {}', losses[0].member)}"
+    raise errors.ROLLBACK_REFUSED.error(
+        "nothing was changed, because there is no old data to return to",
+        where=losses[0].id,
+        why="the data directory had no keys before this recovery, so a rollback would leave etcd empty",
+        next_step="to get other data, recover again with --from or --at" + (anyway if OldData.EMPTY in found else ""),
     )
 
 

@@ -10,6 +10,9 @@ from collections.abc import Mapping, Sequence
 from enum import Enum, StrEnum, auto
 from typing import Any
 
+NEW_HOST_STEP = "kubelet"
+"""Only the plan for a new machine has this step."""
+
 
 class Task(StrEnum):
     """The kind of a plan."""

@@ -130,6 +130,11 @@ class MemberState:
         return self.status is Status.SERVES
 
     @property
+    def serves_with_others(self) -> bool:
+        """Whether it serves a cluster of several members, whose data may differ from its own."""
+        return self.serves and len(self.lists) > 1
+
+    @property
     def is_running(self) -> bool:
         """Whether its etcd runs, serving or not."""
         return self.status in (Status.SERVES, Status.RUNS)

@@ -27,7 +27,7 @@ def way_back(state: ClusterState, peers: Collection[str]) -> tuple[WayBack, Memb
     own = state.members[0]
     if (rival := serving_rival(state, own)) is not None:
         return WayBack.CHOOSE_SIDE, rival
-    if own.serves and len(own.lists) > 1:
+    if own.serves_with_others:
         return WayBack.REVERT_CLUSTER, own
     if serving_without(own, state.members):
         return WayBack.REPLACE_EMPTIED_MEMBERS, own

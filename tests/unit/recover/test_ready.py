@@ -28,7 +28,9 @@ def start(monkeypatch: pytest.MonkeyPatch, answers: Iterable[int | None]) -> tup
 
     monkeypatch.setattr(control_plane, "readiness", readiness)
     monkeypatch.setattr(control_plane, "start", lambda work, component: None)
-    plan = SimpleNamespace(api_server_port=6443, api_server_address="127.0.0.1", component=lambda name: name)
+    plan = SimpleNamespace(
+        api_server_port=6443, unreadable=(), api_server_address="127.0.0.1", component=lambda name: name
+    )
     deadlines = SimpleNamespace(api_server=60.0)
     work: Any = SimpleNamespace(plan=plan, clock=clock, progress=SilentProgress(), deadlines=deadlines)
     work.member = lambda component: SimpleNamespace(admin_certificate=lambda: None)

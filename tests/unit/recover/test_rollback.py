@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
 
 from backstay import errors
-from backstay.recover.rollback import RollbackLoss, greatest_loss, refuse_unnamed
+from backstay.recover.rollback import OldData, RollbackLoss, greatest_loss, refuse_emptying, refuse_unnamed
 
 DAY = 24 * 3600
 
@@ -35,3 +36,17 @@ def test_one_host_with_such_writes_makes_all_wait_for_the_name_of_any_member(typ
 
 def test_an_unknown_number_of_writes_is_not_called_none() -> None:
     assert str(greatest_loss([loss(), loss(writes=None)])).startswith("an unknown number")
+
+
+@pytest.mark.parametrize(
+    ("other", "typed", "is_refused"),
+    [
+        (OldData.PRESENT, "", False),
+        (OldData.EMPTY, "", True),
+        (OldData.EMPTY, "cp1", False),
+        (OldData.MISSING, "cp1", True),
+    ],
+)
+def test_a_rollback_needs_the_old_data_of_one_member(other: OldData, typed: str, is_refused: bool) -> None:
+    with pytest.raises(errors.RollbackRefused) if is_refused else nullcontext():
+        refuse_emptying([loss(old_data=OldData.MISSING), loss("cp2", old_data=other)], typed)

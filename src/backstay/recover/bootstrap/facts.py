@@ -43,6 +43,7 @@ from backstay.recover.peers import accepts, all_hosts_first, refusal_of, with_sh
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import SourceChoice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
+from backstay.recover.sources.unread_storage import ETCD_SERVES
 from backstay.recover.votes import voter_of, votes_of
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
@@ -176,7 +177,7 @@ def gather_facts(
     own = MemberFiles.of(found.data_directory, found.log_directory)
     local = options.choice.local if options.choice is not None else _named(options, found)
     if local.is_within(own) and not options.is_stopped_first:
-        _refuse_running(found, clock, options.choice)
+        _refuse_running(found, host, clock, options.choice)
     choice = options.choice
     agreement: dict[str, bool | None] = {}
     if choice is None or (options.seen and local.files is not None and not options.is_stopped_first):
@@ -243,12 +244,12 @@ def _named(options: RecoverOptions, found: HostFacts) -> LocalSource:
     return LocalSource(options.snapshot, options.skip_hash_check, named_log or own_log)
 
 
-def refuse_in_use(found: HostFacts, clock: Clock) -> None:
+def refuse_in_use(found: HostFacts, host: Host, clock: Clock) -> None:
     """Raise `DIRECTORY_IN_USE` while etcd runs on its data directory."""
-    _refuse_running(found, clock, None)
+    _refuse_running(found, host, clock, None)
 
 
-def _refuse_serving(found: HostFacts, clock: Clock, choice: SourceChoice) -> None:
+def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice) -> None:
     """Raise `CLUSTER_HEALTHY` if the etcd of this host serves. For a recovery from its own data."""
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
@@ -262,13 +263,15 @@ def _refuse_serving(found: HostFacts, clock: Clock, choice: SourceChoice) -> Non
         )
     if health is None or (health.alarms and len(choice.facts.members) <= 1):
         return  # a recovery ends the alarm of a single member, if the guard allows it
-    if refusal := refusal_of(health) or why_api_server_unready(found, clock):
+    if refusal := refusal_of(health) or why_api_server_unready(found, host, clock):
         raise errors.CLUSTER_HEALTHY.error(
             f"there is nothing to recover: the cluster of `{found.cluster_name}` serves, but {refusal}",
             where=found.etcd.endpoint,
             why=choice.why_not_newest,
             next_step=advice("run `sudo backstay doctor`. To return to other data, specify it with --from or --at"),
         )
+    if choice.unread_storage is not None and not choice.is_named:
+        raise choice.unread_storage.error(ETCD_SERVES)
     data = "this data already" if choice.is_named or choice.why_not_newest else "the newest data"
     raise errors.CLUSTER_HEALTHY.error(
         f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has {data}",
@@ -282,7 +285,7 @@ def _refuse_serving(found: HostFacts, clock: Clock, choice: SourceChoice) -> Non
     )
 
 
-def _refuse_running(found: HostFacts, clock: Clock, choice: SourceChoice | None) -> None:
+def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice | None) -> None:
     """Raise an error while etcd runs on the directory to recover from, because etcd may still write to its log.
 
     A `choice` was read without locks. So an etcd that is alone and does not serve is no obstacle: the recovery stops it first.
@@ -294,7 +297,7 @@ def _refuse_running(found: HostFacts, clock: Clock, choice: SourceChoice | None)
     if choice is None:
         healthy = _why_healthy(found.etcd, found.data_directory, clock)
     else:
-        _refuse_serving(found, clock, choice)
+        _refuse_serving(found, host, clock, choice)
         if len(choice.facts.members) <= 1:
             return
     if not healthy and not is_locked(database):

@@ -35,6 +35,7 @@ from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.rows import SourceRow
 from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.inspection import Trailer
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
 from backstay.text.notices import Routine, notice_fields
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
@@ -179,8 +180,11 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     age = _age(facts.choice, began) if options.confirmed_age is None else options.confirmed_age
     stale_ttl = longest_stale_ttl(facts.source, age, is_complete=not why_incomplete)
     changes = replace(changes, dropped_ttl=0 if options.keeps_leases else stale_ttl)
+    source = facts.source
+    if source.trailer is Trailer.NOT_COMPARED and not options.skip_hash_check:
+        source = replace(source, trailer=Trailer.NOT_DUE)  # it was built from a member's database, which has no SHA-256
     restore = snapshot_restore.make_plan(
-        facts.source,
+        source,
         changes,
         facts.cluster,
         (Target(facts.cluster.members[0].name, data_target, log_target),),

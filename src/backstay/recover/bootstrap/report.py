@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import Path
 
 from backstay.backups.restore.server_check import ServerAnswer
+from backstay.errors.suggest import advice, fragment
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.recover.bootstrap import steps
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss, nothing, unknown
@@ -156,7 +156,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         lost_revisions=0 if not why_incomplete else row.lost_revisions if row is not None else None,
         lost_seconds=0 if not why_incomplete else row.lost_seconds if row is not None else None,
         kept=kept,
-        reminders=(*plan.reminders, *reminders, *copies, *_left_by_killed_commands(plan)),
+        reminders=(*plan.reminders, *reminders, *_for_new_machines(plan), *copies, *_left_by_killed_commands(plan)),
         journal=str(journal.path),
         next_hosts=tuple(host.name for host in plan.expected),
         next_command=plan.join_command if plan.others else "",
@@ -164,6 +164,15 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         data_directory=str(plan.data_directory),
         why_incomplete=why_incomplete if plan.adopts_log else "",
     )
+
+
+def _for_new_machines(plan: RecoverPlan) -> list[str]:
+    """Nobody expects the hosts that are gone, but a person may replace them."""
+    if not plan.gone or plan.manifests is None:
+        return []
+    repository = next((row.repository for row in plan.sources[:1] if "/" in row.repository), "REPO")
+    task = "on each new machine that replaces {}, run `{} --from {} --identity KIT`"
+    return [advice(task, ", ".join(plan.gone), plan.join_command, fragment("{}", repository))]
 
 
 def _left_by_killed_commands(plan: RecoverPlan) -> list[str]:
@@ -177,7 +186,7 @@ def _left_by_killed_commands(plan: RecoverPlan) -> list[str]:
 
 
 def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -> Loss:
-    first, *others = plan.exchanges
+    first = plan.exchanges[0]
     if not first.kept.exists():
         return unknown("there was no old data", None)
     if not any(first.kept.rglob("*.wal")) and plan.log_directory is None:
@@ -187,25 +196,11 @@ def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -
     if plan.rolled_with is not None or plan.local.reads_log_of(plan.own) or plan.snapshot == plan.own.database:
         # The source has everything that can be read in the old data, so a comparison would show nothing.
         return unknown(why_incomplete, first.kept) if why_incomplete else nothing(first.kept)
-    log = plan.log_directory
-    if others:
-        log = others[0].kept
-    elif log is not None:
-        log = first.kept / log.relative_to(first.live)
-    snapshot, snapshot_log = _path_after_exchange(plan.snapshot, plan), plan.snapshot_log
     return find_loss(
-        snapshot,
-        _path_after_exchange(snapshot_log, plan) if snapshot_log is not None else None,
+        plan.after_exchange(plan.snapshot),
+        plan.snapshot_log and plan.after_exchange(plan.snapshot_log),
         first.kept,
-        log,
+        plan.log_directory and plan.after_exchange(plan.log_directory),
         skip_hash_check=plan.skip_hash_check,
         unpacking=unpacking,
     )
-
-
-def _path_after_exchange(path: Path, plan: RecoverPlan) -> Path:
-    """Where `path` is after the exchange. If it was inside the old data directory, it has moved with that directory."""
-    for exchange in plan.exchanges:
-        if path.resolve().is_relative_to(exchange.live):
-            return exchange.kept / path.resolve().relative_to(exchange.live)
-    return path

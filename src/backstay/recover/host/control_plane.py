@@ -93,7 +93,7 @@ def start_api_server(work: Work[InstallingPlan], meanwhile: str = "") -> Result:
     component = plan.component(API_SERVER)
     assert component is not None and plan.api_server_port is not None
     start(work, component)
-    if plan.unreadable:
+    if plan.unreadable:  # a person has accepted that, so the recovery must be able to end
         return {
             "notes": [f"the API server may not become ready while it cannot read {line}" for line in plan.unreadable]
         }

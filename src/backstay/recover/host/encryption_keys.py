@@ -89,7 +89,7 @@ def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
     if text == host.text:
         return plan
     added = key_names(group for group in missing if group not in left) or "the keys of the backup"
-    notices = [f"the API server needs {added} to read this data, so backstay adds that to {host.path}"]
+    notices = [f"the API server needs {added} to read this data, so the recovery adds that to {host.path}"]
     if host.text and not _first_keys(host.text) <= _first_keys(text):
         notices.append(
             "the added key has the name of the present one, so it must come first, and encrypts new objects too"
@@ -117,7 +117,7 @@ def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> Key
 def with_keys(plan: Plan, keys: KeyPlan) -> Plan:
     """`plan` with the step that installs the staged `keys` while the API server is stopped. A new host has that step already."""
     plan = replace(plan, notices=(*keys.notices, *plan.notices), unreadable=keys.unreadable)
-    if not keys.text or plan.files:
+    if not keys.text or plan.is_for_new_host:
         return plan
     steps = list(plan.steps)
     step = PlannedStep("files", f"add the missing keys to {keys.path}, and keep the old file beside the journal", 0.0)

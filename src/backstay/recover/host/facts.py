@@ -40,6 +40,7 @@ from backstay.host.discovery.static_pod import read_flags
 from backstay.host.member.find import find_components
 from backstay.host.ownership import label_of
 from backstay.host.pod import PodHost
+from backstay.recover.host.admin_kubeconfig import why_kubectl_fails
 from backstay.recover.host.eligibility import choose_etcd, refuse_silent_mount, refuse_unmounted, refuse_unwritable
 from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
 from backstay.recover.host.preflight import refuse_obstacles
@@ -73,6 +74,7 @@ class HostFacts:
     aside: Path | None = None
     warnings: tuple[str, ...] = ()
     """The reasons to doubt that the control plane starts again."""
+    has_database: bool = True
 
     @property
     def cluster_name(self) -> str:
@@ -160,6 +162,7 @@ def gather_host(
         rivals=tuple(_rivals(discovery, components)),
         aside=stopped.aside if stopped is not None else None,
         warnings=warnings,
+        has_database=os.path.exists(data_directory / "member" / "snap" / "db"),
     )
 
 
@@ -182,6 +185,7 @@ def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | No
         "data_directory": facts.data_directory,
         "log_directory": facts.log_directory,
         "owner": facts.owner,
+        "has_database": facts.has_database,
     }
 
 
@@ -258,15 +262,17 @@ def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tupl
     return int(port) if port.isdigit() else DEFAULT_PORT, address_of(flags)
 
 
-def why_api_server_unready(facts: HostFacts, clock: Clock) -> str:
-    """Empty if this host has no API server, or if it answers within the time of an election."""
+def why_api_server_unready(facts: HostFacts, host: Host, clock: Clock) -> str:
+    """Empty if this host has no API server, or if it answers within the time of an election, and kubectl reaches it."""
     if facts.api_server_port is None:
         return ""
     answers = (
         settled_readiness(facts.api_server_port, facts.api_server_address, clock)
         for _ in poll(clock, timeout=ELECTION_SECONDS)
     )
-    return "" if any(map(is_working, answers)) else f"the API server of {facts.cluster_name} is not ready"
+    if not any(map(is_working, answers)):
+        return f"the API server of {facts.cluster_name} is not ready"
+    return why_kubectl_fails(host, clock)
 
 
 def _rivals(discovery: EtcdHost, components: tuple[Component, ...]) -> Iterator[Path]:

@@ -13,6 +13,7 @@ from backstay.etcd.connection_options import Credentials
 from backstay.host.api_server_readiness import LOOPBACK
 from backstay.host.control_plane import Component, Supervisor
 from backstay.host.member.data_dir_swap import DirectoryExchange
+from backstay.recover.states import NEW_HOST_STEP
 
 ID_FORMAT = "%Y%m%dT%H%M%SZ"
 """The format of a plan's id, which is its start time."""
@@ -70,11 +71,18 @@ class HostPlan:
     """Those `notices` that cannot change a person's answer."""
     situation: str = ""
     """What is wrong, in one sentence without its full stop."""
+    has_database: bool = True
+    """Whether the old data directory has a database."""
 
     @property
     def seconds(self) -> float:
         """The estimated duration of all steps."""
         return sum(step.seconds for step in self.steps)
+
+    @property
+    def is_for_new_host(self) -> bool:
+        """Whether it installs the control plane."""
+        return any(step.name == NEW_HOST_STEP for step in self.steps)
 
     @property
     def credentials(self) -> Credentials:
@@ -86,6 +94,13 @@ class HostPlan:
         """The kubelet's directory; None if no component is a static pod."""
         pods = (component for component in self.components if component.supervisor is Supervisor.STATIC_POD)
         return next((Path(pod.place).parent for pod in pods), None)
+
+    def after_exchange(self, path: Path) -> Path:
+        """Where `path` is after the exchange. If it was inside an old directory, it has moved with that directory."""
+        for exchange in self.exchanges:
+            if path.resolve().is_relative_to(exchange.live):
+                return exchange.kept / path.resolve().relative_to(exchange.live)
+        return path
 
     def component(self, name: str) -> Component | None:
         """The component with this name; None if this host has no such component."""

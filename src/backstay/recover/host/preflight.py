@@ -27,7 +27,7 @@ from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import needs_socket
 from backstay.host.images import ImageState, check_images
-from backstay.host.member.find import Members, read_log_in_time
+from backstay.host.member.find import Members, data_directories_of, read_log_in_time
 from backstay.host.member.interface import Obstacle, obstacle_of
 from backstay.host.member.kubelet import Kubelet, runtime_obstacles
 from backstay.recover.host.new_host import obstacles as new_host_obstacles
@@ -177,6 +177,10 @@ def _conflicting_programs(
     processes = host.processes()
     own = {process.pid for process in processes for member in members if member.owns(process) is not False}
     names = {process.pid: process.name for process in processes}
+    unsupervised = Members(host).unmanaged(data_directories_of(etcd))
+    if not members and (running := unsupervised.processes()):
+        own |= {process.pid for process in running}
+        yield _unsupervised_etcd(running[0].pid, has_lost_files=unsupervised.removed_file() is not None)
     for listener in listeners:
         if listener.pid is not None and listener.pid not in own and listener.pid in names:
             who = f"process {listener.pid} ({names[listener.pid]})"
@@ -185,6 +189,18 @@ def _conflicting_programs(
         yield Obstacle(
             why=f"process {lock.pid} ({names[lock.pid]}) has locked etcd's database", remedy=f"end process {lock.pid}"
         )
+
+
+def _unsupervised_etcd(pid: int, *, has_lost_files: bool) -> Obstacle:
+    """If the files of a running etcd were deleted, the process has the only copy of its data."""
+    why = f"the etcd of this host runs as process {pid}, and backstay finds nothing that stops and starts it"
+    if not has_lost_files:
+        return Obstacle(why, "stop etcd in the way that it was started")
+    remedy = (
+        "do not stop etcd yet, because its files are deleted: first save its data with "
+        "`sudo backstay snapshot save /var/tmp/etcd.db`. Only then stop etcd, and add that file with --from"
+    )
+    return Obstacle(why, advice(remedy))
 
 
 def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:

@@ -46,6 +46,8 @@ class JoinPlan(new_host.InstallingPlan):
     """False if this member was found to have no write that the cluster lacks, as far as its data can be read."""
     gone: tuple[str, ...] = ()
     """The members that a person has given up. They are not among the `remaining` ones."""
+    gives_up_data: bool = False
+    """Whether a person has to type a name to give up the data of this member."""
 
     def join_command(self, member: str) -> str:
         """The command for the next host. `member` is the id of any member, which is used if the founder was not named."""
@@ -75,6 +77,7 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         **notice_fields((*facts.warnings, *_notices(facts, voters))),
         situation=_situation(facts),
         voters=voters,
+        gives_up_data=bool(facts.why_healthy),
         may_lose_writes=bool(facts.why_healthy or facts.founder),
         url=facts.url,
         founder=facts.founder,

@@ -141,7 +141,7 @@ class Candidate:
     is_set_aside: bool = False
     """Whether a recovery or a join has moved this directory aside."""
     is_last_resort: bool = False
-    """Whether it counts only if nothing else does: a person has accepted its loss, or it has another name or a spare's lineage."""
+    """Whether it counts only if nothing else does: it was given up or imported, or has another name or a spare's lineage."""
     history: Callable[[], Source] | None = None
     """For an archive: opens it with all its revisions, which the fetched file lacks."""
     at_revision: Callable[[int], Candidate] | None = None
@@ -150,6 +150,8 @@ class Candidate:
     """For a backup in a repository: reads what a plan needs."""
     is_served: bool = False
     """For a data directory: whether an etcd was seen to answer on it."""
+    keeps_database: bool = False
+    """Whether its database counts even if its log or a backup contradicts it. A person chooses among what members serve."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """Reads the certificates and the configuration that were stored with the backup."""
 

@@ -30,6 +30,7 @@ from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import Reading, caught
 from backstay.recover.sources.rows import SourceRow, iso_time, options_of, row_of
 from backstay.recover.sources.unread_backup import UnreadBackup
+from backstay.recover.sources.unread_storage import NO_OTHER_SOURCE, UnreadStorage, first_unread_storage
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore import SourceFacts
@@ -116,6 +117,7 @@ class SourceChoice:
     recoveries: tuple[RecoveryRecord, ...] = ()
     needs_key: bool = False
     """Whether a source that may have more data was not read, because it needs a key."""
+    unread_storage: UnreadStorage | None = None
     known: tuple[Source, ...] = ()
     """The member's own data and the backups, as far as they were compared."""
     max_key_loss: float = MAX_KEY_LOSS
@@ -227,6 +229,7 @@ def choose(
         unread=reading.unread,
         recoveries=state.recoveries,
         needs_key=any(map(comparison.is_locked, others)),
+        unread_storage=first_unread_storage(reader),
         known=known_sources(comparison),
         max_key_loss=comparison.max_key_loss,
         elsewhere=elsewhere,
@@ -293,6 +296,8 @@ def _missing_key(
 
 
 def _nothing_found(comparison: SourceComparison) -> BackstayError:
+    if storage := first_unread_storage(comparison.reader):
+        return storage.error(NO_OTHER_SOURCE)
     reasons = [f"{one.name}: {comparison.problem_of(one)}" for one in {**comparison.unreadable, **comparison.left_out}]
     return errors.SOURCE_NOT_FOUND.error(
         "this host has no usable data to recover from",

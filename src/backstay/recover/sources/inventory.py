@@ -20,6 +20,7 @@ from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.reader import caught
 from backstay.recover.sources.rows import options_of, row_of
+from backstay.recover.sources.unread_storage import UnreadStorage
 from backstay.sources import Selection
 from backstay.sources.stored import StoredSource
 from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
@@ -34,6 +35,7 @@ class Inventory:
     dismissed: tuple[str, ...] = ()
     compared: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
+    unread_storage: UnreadStorage | None = None
     max_key_loss: float = MAX_KEY_LOSS
     settled_revisions: tuple[int, int] = (0, 0)
     """For the data of its member, as `SourceComparison.settled_revisions`."""

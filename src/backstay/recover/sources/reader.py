@@ -56,7 +56,7 @@ MOST_FAILED_PROOFS = 8
 ONLY_A_BACKUP = "a backup lacks what was written after it"
 _OF_THIS_HOST = (errors.TargetFull, errors.TargetUnwritable, errors.IdentityInvalid, errors.Interrupted)
 """These errors say nothing about a source, so they must not make a recovery choose an older one."""
-_NEW_DATABASE_BYTES = 64 << 20
+NEW_DATABASE_BYTES = 64 << 20
 """etcd grows its database in steps of 16 MiB. A larger one is not worth reading only to find that it is empty."""
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
@@ -202,7 +202,7 @@ class Reader(Closing):
     def rebuild(self, directory: Candidate) -> Reading:
         """Build the data of `directory` without its database, if its log and the backups have all of it."""
         before = self.read(directory)
-        if directory not in self._rebuilt and before.base is None:
+        if directory not in self._rebuilt and before.base is None and not directory.keeps_database:
             self._rebuilt.add(directory)
             rebuilt = self._apply_log(directory, None, [])
             if (
@@ -286,7 +286,7 @@ class Reader(Closing):
         """Whether the member may have writes that follow `backup`. The plan and the report then compare the two."""
         if last_write(own) is None and not own.database.exists():
             return False
-        if not own.database.is_file() or own.database.stat().st_size > _NEW_DATABASE_BYTES:
+        if not own.database.is_file() or own.database.stat().st_size > NEW_DATABASE_BYTES:
             return True
         present = next((self.attempt(directory) for directory in self.candidates if directory.files == own), None)
         if not isinstance(present, Reading) or present.is_partial or not present.state.fingerprint.is_empty:
@@ -313,7 +313,8 @@ class Reader(Closing):
         database = caught(lambda: self._retry(lambda: self._open_database(directory, files, is_running=is_running)))
         failed: list[str] = []
         if isinstance(database, Reading):
-            rolled = self._apply_log(directory, database, failed, is_only_base=not database.why_incomplete)
+            is_only_base = directory.keeps_database or not database.why_incomplete
+            rolled = self._apply_log(directory, database, failed, is_only_base=is_only_base)
             return rolled if rolled and rolled.store.revision >= database.store.revision else database
         rolled = self._apply_log(directory, None, failed)
         if rolled is None or rolled.why_incomplete:

@@ -84,6 +84,7 @@ class Backups:
         for number, history in enumerate(reversed(histories)):
             # If the last backup of a history was held, the cluster has left that history.
             is_settled = number > 0 and history[-1].id in released
+            is_settled |= self._is_old_import(history[-1]) and held.isdisjoint(point.id for point in history)
             backups = replace(
                 self, is_last_resort=self.is_last_resort or is_settled or history[-1].lineage in of_spares
             )
@@ -111,6 +112,17 @@ class Backups:
         """A reader for each set of companions, the newest first. Backups share a set until a file changes."""
         sets = {run.name: point for point in self.points for run in point.of_kind(ObjectClass.COMPANIONS)}
         return (partial(self._companions, point) for point in reversed(sets.values()))
+
+    def _is_old_import(self, point: Manifest) -> bool:
+        """Whether `point` is an imported file from before a backup that a host has made.
+
+        Without a key, an import shows only by its lack of a comparison. The backups of the first releases lack one too.
+        """
+        if point.comparison is not None or any(backup.id == point.id for backup in self.remembered):
+            return False
+        facts = readable_facts(self.repository, point)
+        is_import = facts is None or facts.source.get("kind") == "import"
+        return is_import and any(later.comparison is not None and later.time > point.time for later in self.points)
 
     def _of_spares(self) -> set[str]:
         return lineages_of_spares(self.repository, self.points, [backup.id for backup in self.remembered])

@@ -22,7 +22,7 @@ from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.recover.host.reachability import refuse_unreachable
-from backstay.recover.rollback import RollbackLoss
+from backstay.recover.rollback import RollbackLoss, refuse_emptying
 from backstay.recover.states import Event, State
 from backstay.recover.votes import seconds_of
 from backstay.remote.hosts import Hosts
@@ -30,7 +30,7 @@ from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
 from backstay.remote.recovery.connections import blocked_connections
 from backstay.remote.recovery.encryption_keys import install_keys, store_keys
-from backstay.remote.recovery.inspection import is_serving, read_files_of_member
+from backstay.remote.recovery.inspection import is_serving, read_files_of_member, wait_for_kubectl
 from backstay.remote.recovery.journal import (
     HostProgress,
     last_progress,
@@ -147,7 +147,7 @@ class Driver:
         # Members that still serve may have got writes of which nobody knew at the confirmation.
         return replace(plan, replaces_serving=tuple(self._parts[name].member for name in serving))
 
-    def plan_to_roll_back(self) -> tuple[ClusterPlan, list[RollbackLoss]]:
+    def plan_to_roll_back(self, cluster_name: str) -> tuple[ClusterPlan, list[RollbackLoss]]:
         """The last plan, if all its hosts can go back, and what they lose. Raises `RECOVERY_ABSENT` and `ROLLBACK_REFUSED`."""
         plan = self._last_plan
         self._assign_parts(plan)
@@ -155,7 +155,10 @@ class Driver:
         losses = self._hosts.run(
             lambda host: host.call(steps.check_rollback, self._request.public, self._gone, absent), self._progress
         )
-        return plan, [loss for of_host in losses.values() for loss in of_host]
+        of_all = [loss for of_host in losses.values() for loss in of_host]
+        if self._state is State.FINISHED:
+            refuse_emptying(of_all, cluster_name)
+        return plan, of_all
 
     def send_keys(self, plan: ClusterPlan, keys: Mapping[str, KeyPlan]) -> None:
         """Give the hosts the EncryptionConfigurations that `recover` will install for the new `plan`."""
@@ -236,12 +239,13 @@ class Driver:
     def _next_problem(self, plan: ClusterPlan) -> str:
         """What is still wrong with the cluster after the recovery; "" if the verdict is "healthy"."""
         self._announce("checking the cluster")
+        of_kubectl = self._hosts.run(lambda host: host.call(wait_for_kubectl, self._request.public), self._parts)
         state = observe_members(self._hosts, self._request.public).state
         if any(member.status is Status.RUNS for member in state.members):  # the new backup may keep it busy
             state = observe_members(self._hosts, self._request.public).state
         verdict = decide(state)
         if isinstance(verdict, Healthy):
-            return Conflict.BREAK.value if plan.has_open_break else ""
+            return Conflict.BREAK.value if plan.has_open_break else next(filter(None, of_kubectl.values()), "")
         return describe(verdict)
 
     def _bootstrap(self, plan: ClusterPlan, founder: str) -> steps.Founded:

@@ -10,7 +10,6 @@ from pathlib import Path
 from backstay.durable import make_directories, translated
 from backstay.host.discovery import HostFiles
 from backstay.recover import journal_lines
-from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.encryption_keys import HostKeys, KeyPlan, read_host_keys, stage_keys
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FILES, HostFile, install_file, uninstall_file
@@ -23,10 +22,9 @@ from backstay.remote.session import Session
 def read_keys(session: Session, request: Request) -> HostKeys | None:
     """The keys of this host's API server; None if it has no API server for this etcd, or if they are unknown."""
     here = this_host(session, request)
-    found = here.discover()
-    if external_etcd(found) is None and here.facts().api_server_port is None:
+    if not here.has_api_server():
         return None
-    return read_host_keys(files_of(session.host, here.recovery.stopped()), found)
+    return read_host_keys(files_of(session.host, here.recovery.stopped()), here.discover())
 
 
 def store_keys(session: Session, plan_id: str, keys: KeyPlan) -> None:

@@ -33,6 +33,7 @@ from backstay.recover.observation import ask_own_member, files_of_member, read_o
 from backstay.recover.sources.comparison import NEEDS_KEY, SourceComparison
 from backstay.recover.sources.inventory import Inventory, sources_of, with_values
 from backstay.recover.sources.reader import LOCKED
+from backstay.recover.sources.unread_storage import first_unread_storage
 from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.session import Session
 from backstay.runtime.wait import poll
@@ -121,7 +122,12 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
 
 def find_refusal(session: Session, request: Request) -> str:
     """Why the clients of a member that serves cannot use its host."""
-    return why_api_server_unready(this_host(session, request).facts(), session.clock)
+    return why_api_server_unready(this_host(session, request).facts(), session.host, session.clock)
+
+
+def wait_for_kubectl(session: Session, request: Request) -> str:
+    """After a recovery: why kubectl does not work on this host."""
+    return this_host(session, request).wait_for_kubectl()
 
 
 def is_serving(session: Session, request: Request, seconds: float) -> bool:
@@ -172,7 +178,7 @@ def list_sources(session: Session, request: Request, member: MemberState, reads_
     """
     here = this_host(session, request)
     here.tools.progress.begin("comparing the sources", None)
-    with here.chooser(source_request(here)) as chooser:
+    with here.chooser(replace(source_request(here), keeps_served_data=member.serves_with_others)) as chooser:
         comparison = chooser.compare(here.facts(), here.recovery.stopped())
         candidates, states = comparison.reader.candidates, comparison.states
         found = sources_of(comparison, candidates, member.host)
@@ -195,6 +201,7 @@ def list_sources(session: Session, request: Request, member: MemberState, reads_
             problems=tuple(
                 f"{one.name}: {comparison.problem_of(one)}" for one in {**comparison.unreadable, **comparison.left_out}
             ),
+            unread_storage=first_unread_storage(comparison.reader),
             max_key_loss=comparison.max_key_loss,
             settled_revisions=next(
                 (comparison.settled_revisions(states[one]) for one in states if comparison.is_own(one)), (0, 0)

@@ -94,6 +94,8 @@ class ClusterPlan:
     """The StatefulSet that is scaled to 0."""
     keeps_leases: bool = True
     """Earlier releases kept all leases, and their plans lack this field."""
+    keeps_served_data: bool = False
+    """Whether the founder served, so that its own data means what it served. Once it is stopped, nothing else shows that."""
     unreadable: tuple[str, ...] = ()
     """The values that an API server will not decrypt, for people."""
 

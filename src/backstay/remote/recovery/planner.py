@@ -261,6 +261,7 @@ class Planner:
         plan = replace(
             self._plan_of({**actions, founder: Action.BOOTSTRAP}),
             source=source,
+            keeps_served_data=state.member_on(founder).serves_with_others,
             **notice_fields(
                 (*_once({name: one.notices for name, one in keys.items()}), *self._notices(preview, founder))
             ),
@@ -378,7 +379,15 @@ class Planner:
         elsewhere, accounted_for = self._seen.seen_from(host.name), self._plan_of({}).accounted_for
         request, selection = self._request_for(host.name), self._refusals.selection
         return host.call(
-            preview_bootstrap, request, wanted, elsewhere, lines, accounted_for, host.name, selection, self._api_servers
+            preview_bootstrap,
+            request,
+            wanted,
+            elsewhere,
+            lines,
+            accounted_for,
+            self._seen.hosts[host.name].member,
+            selection,
+            self._api_servers,
         )
 
     def _preview_others(self, plan: ClusterPlan, first: str, source: SourceOptions) -> tuple[str, ...]:

@@ -27,6 +27,7 @@ from backstay.repository.points.companions import CompanionFile
 from backstay.text.notices import warnings_of
 from backstay.verdict.membership import name_of
 from backstay.verdict.source_options import SourceOptions
+from backstay.verdict.state import MemberState
 
 
 class Preview(NamedTuple):
@@ -48,21 +49,26 @@ def preview_bootstrap(
     elsewhere: OtherHostSources,
     seen: tuple[Survivor, ...],
     accounted_for: tuple[str, ...],
-    name: str,
+    member: MemberState,
     selection: str,
     api_servers: Mapping[str, HostKeys],
 ) -> Preview:
     """The plan as it will be when the hosts in `seen` have stopped. Raises as `recover` does on one host.
 
-    The administrator knows this host by its `name`, and has named the cluster with the options in `selection`.
+    The administrator knows this host by the `host` of its `member`, and has named the cluster with the options in `selection`.
     """
 
     def command_for(choice: SourceOptions) -> Command:
-        return suggest(OWN, "backstay recover {} {}", Command(selection), choice.on(name))
+        return suggest(OWN, "backstay recover {} {}", Command(selection), choice.on(member.host))
 
     here = this_host(session, request)
     asked = replace(bootstrap_options(request, source, seen, is_preview=True), accounted_for=accounted_for)
-    wanted = replace(source_request(here, source, elsewhere), command_for=command_for, api_servers=api_servers)
+    wanted = replace(
+        source_request(here, source, elsewhere),
+        command_for=command_for,
+        api_servers=api_servers,
+        keeps_served_data=member.serves_with_others,
+    )
     with here.plan_bootstrap(wanted, asked) as planned:
         refuse_missing_members(planned.facts, accounted_for)
         plan = planned.plan

@@ -12,6 +12,7 @@ from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, opt
 from backstay.recover.host.reachability import network_refusal
 from backstay.recover.sources.choice import IF_NEVER_USED, source_unclear
 from backstay.recover.sources.inventory import name_with_host
+from backstay.recover.sources.unread_storage import ETCD_SERVES, NO_OTHER_SOURCE
 from backstay.remote.hosts import Hosts
 from backstay.remote.recovery.inspection import Role
 from backstay.remote.recovery.observer import Observation
@@ -30,6 +31,10 @@ class Refusals:
 
     def of_verdict(self, verdict: verdicts.Verdict, seen: Observation, *, has_tried_key: bool = False) -> BackstayError:
         """The error that says why `recover` does nothing about this verdict."""
+        for host, found in seen.inventories.items():
+            if (storage := found.unread_storage) and isinstance(verdict, verdicts.Healthy | verdicts.NoSource):
+                consequence = ETCD_SERVES if isinstance(verdict, verdicts.Healthy) else NO_OTHER_SOURCE
+                return storage._replace(name=f"{storage.name} on {host}").error(consequence)
         match verdict:
             case verdicts.Finish(members):
                 resume = on_host(members[0].host, suggest(OWN, "sudo backstay recover --resume"))

@@ -81,7 +81,9 @@ def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) ->
     if not journal.recoveries(session):
         here, asked = this_host(session, request), bootstrap_options(request, source.options, seen, is_preview=False)
         asked = replace(asked, confirmed_age=timedelta(seconds=source.age))
-        with here.plan_bootstrap(source_request(here, source.options, source.elsewhere), asked) as (plan, facts, _):
+        wanted = source_request(here, source.options, source.elsewhere)
+        wanted = replace(wanted, keeps_served_data=journal.plan.keeps_served_data)
+        with here.plan_bootstrap(wanted, asked) as (plan, facts, _):
             refuse_missing_members(facts, journal.plan.accounted_for)
             _refuse_other_result(source, plan)
             here.recovery.begin(plan, facts.source, facts.choice.local.fetched)
@@ -121,7 +123,8 @@ def _join(session: Session, request: Request, options: JoinOptions, files: tuple
         if (recovery := here.recovery).has_failed_for_good():  # standing by ends that join
             recovery.stand_by(plan_stand_by(here.facts(), recovery.moment(), session.host.root, recovery.aside()))
         with here.plan_join(source_request(here), options, files) as (plan, facts):
-            here.recovery.join(plan, facts.staged)
+            is_given_up = journal.plan.source is None and journal.own.member in journal.plan.replaces_serving
+            here.recovery.join(replace(plan, gives_up_data=is_given_up), facts.staged)
     own = journal.recoveries(session)[-1]
     if not isinstance(own.plan, JoinPlan):
         raise _overtaken(own)

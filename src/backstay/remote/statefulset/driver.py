@@ -70,8 +70,8 @@ class StatefulSetDriver(Driver):
             self._upload(Path(file), self._doing(Action.BOOTSTRAP))
         return plan
 
-    def plan_to_roll_back(self) -> tuple[ClusterPlan, list[RollbackLoss]]:
-        plan, losses = super().plan_to_roll_back()
+    def plan_to_roll_back(self, cluster_name: str) -> tuple[ClusterPlan, list[RollbackLoss]]:
+        plan, losses = super().plan_to_roll_back(cluster_name)
         refuse_interference(self._volumes, plan, is_paused=True)
         return plan, losses
 

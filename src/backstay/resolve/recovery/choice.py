@@ -27,7 +27,7 @@ from backstay.kube.encryption.readability import check_source, check_store
 from backstay.recover import JoinFacts, RecoverOptions, gather_host
 from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.bootstrap.old_cluster import answers_at_once
-from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join
+from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join, given_up_directories
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
 from backstay.recover.host.encryption_keys import HostKeys, KeyPlan, key_names, plan_keys, read_host_keys, stage_keys
@@ -74,6 +74,8 @@ class SourceRequest:
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     defers: bool = False
     """Whether the choice may be an `UnreadBackup`."""
+    keeps_served_data: bool = False
+    """Whether the data of this host's member is wanted as it was served; see `Candidate.keeps_database`."""
     api_servers: Mapping[str, HostKeys] = field(default_factory=dict)
     """For the preview of `recover --hosts`, which installs missing keys itself: the keys of each host that is not new."""
 
@@ -118,7 +120,12 @@ class SourceChooser(Closing):
         if any(keys.path for keys in api_servers.values()):  # only the records show which keys they need
             self._request = replace(self._request, defers=False)
         reader, reading, choice = self._choose(
-            found, member, facts.etcd, _beside(facts), options, refuse_running=lambda: refuse_in_use(facts, self._clock)
+            found,
+            member,
+            facts.etcd,
+            _beside(facts),
+            options,
+            refuse_running=lambda: refuse_in_use(facts, host, self._clock),
         )
         options = replace(
             options,
@@ -272,9 +279,12 @@ class SourceChooser(Closing):
         wanted = (*named.candidates, *named.others) if named is not None else ()
         candidates = _once_each([*wanted, *directories, *search.known(found, urls, member.files)], named)
         search.attach_fingerprints(candidates)
+        given_up = given_up_directories(self._host)
         for directory in candidates:
+            directory.is_last_resort |= directory.files is not None and directory.files.directory in given_up
             if etcd is not None and member.files is not None and directory.files == member.files:
                 directory.is_served = is_locked(member.files.database) and answers_at_once(etcd, self._clock)
+                directory.keeps_database = self._request.keeps_served_data
         reader = self._reader([*candidates, *search.vanished(candidates)], beside)
         return SourceComparison(
             reader, member, earlier_recoveries(self._host, etcd), search.max_key_loss, defers=self._request.defers

@@ -31,6 +31,8 @@ from backstay.recover import (
     plan_join,
 )
 from backstay.recover.distributions.k0s import refuse_new_authorities
+from backstay.recover.host.admin_kubeconfig import BALANCER_SECONDS, why_kubectl_fails
+from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.encryption_keys import KeyPlan, with_keys
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FilesOfNewHost
@@ -137,7 +139,28 @@ class RecoveryHost:
             assert state is not None
             if isinstance(verdict := decide(state), Healthy | Refusing):
                 break
+        if isinstance(verdict, Healthy) and state is not None and (refusal := recovered._refusal()):
+            return Refusing((replace(state.members[0], refusal=refusal),))
         return verdict
+
+    def _refusal(self) -> str:
+        if unreadable := self.recovery.unreadable():
+            return f"the API server cannot read {unreadable[0]}"
+        return self.wait_for_kubectl()
+
+    def has_api_server(self) -> bool:
+        """Whether this host has an API server that uses the etcd which is recovered."""
+        return external_etcd(self.discover()) is not None or self.facts().api_server_port is not None
+
+    def wait_for_kubectl(self) -> str:
+        """After a recovery: why kubectl does not work on this host; empty if it does, or if the host has no API server."""
+        host, clock = self.tools.host, self.tools.clock
+        if not self.has_api_server():
+            return ""
+        self.tools.progress.begin("trying the API server as kubectl does", None)
+        why = why_kubectl_fails(host, clock, BALANCER_SECONDS)
+        self.tools.progress.finish()
+        return why
 
     def chooser(self, request: SourceRequest) -> SourceChooser:
         """The caller closes it."""

@@ -46,7 +46,7 @@ def _bootstrap_rows(plan: ClusterPlan, source: PlannedSource) -> list[tuple[str,
         ("Keys", reports.keys_text(source.row, source.missing_keys)),
         ("Loses", "nothing" if source.is_complete else reports.loss_text(source.row, source.why_incomplete)),
         ("Restarts", restarts),
-        ("Old data", "kept beside the new data of each member"),
+        ("Old data", "whatever a member still has is kept beside its new data"),
     ]
 
 
@@ -57,7 +57,7 @@ def _join_rows(plan: ClusterPlan) -> list[tuple[str, object]]:
         return [
             *rows,
             ("Restarts", f"etcd on {joining}, with any control plane there"),
-            ("Old data", f"kept on {joining}"),
+            ("Old data", f"whatever is left on {joining} is kept"),
         ]
     return [*rows, ("Restarts", "nothing")]
 

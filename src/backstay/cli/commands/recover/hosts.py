@@ -102,7 +102,7 @@ def _connected(
 
 
 def _roll_back(call: Call, driver: Driver, progress: Progress, cluster_name: str) -> None:
-    plan, losses = driver.plan_to_roll_back()
+    plan, losses = driver.plan_to_roll_back(cluster_name)
     if show_plan(call, progress, plan, lambda: texts.rollback_plan_text(plan, losses)):
         confirm_rollback(call, losses, cluster_name)
         with outliving_the_terminal():

@@ -56,6 +56,7 @@ from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
 from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Entry, Kind
 from backstay.resolve.recovery.backup import back_up_recovered, record_recovery
+from backstay.resolve.recovery.backup_setup import setup_reminders
 from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.recovery.own_backups import own_backups, remembered_members
@@ -169,7 +170,7 @@ class Conversation:
 
     def roll_back(self, before: str, answers: Answers) -> None:
         """Undo the last recovery, or the one with the id `before`."""
-        loss = self.recovery.rollback_loss(before)
+        loss = self.recovery.rollback_loss(before, self.cluster_name)
         rows = [("Undoes", f"the recovery {loss.id} of {loss.member}"), *loss_rows([loss])]
         if show_plan(self.call, self.progress, loss, lambda: pairs(rows)):
             typed = confirm_rollback(self.call, [loss], self.cluster_name)
@@ -260,11 +261,15 @@ class Conversation:
             advice("a new backup has failed, so repeat it with `sudo backstay run --now`: {}", why)
             for why in backup.problems
         )
-        notes = (*report.notes, *failed)
+        # A new host has no signing key yet, so it would be of no use to repeat the backup.
+        setup = setup_reminders(self.here.sources.access, self.here.tools.host) if self.recovery.was_new_host() else []
+        notes = report.notes if setup else (*report.notes, *failed)
         if isinstance(report, JoinReport):
-            return replace(report, notes=(*notes, *(f"the cluster was backed up as {name}" for name in backup.saved)))
+            return replace(
+                report, notes=(*notes, *(f"the cluster was backed up as {name}" for name in backup.saved), *setup)
+            )
         reminders = tuple(reminder for reminder in report.reminders if reminder != SAVE_NOW or not backup.saved)
-        return replace(report, notes=notes, backups=backup.saved, reminders=reminders)
+        return replace(report, notes=notes, backups=backup.saved, reminders=(*reminders, *setup))
 
     def _typed_name(self, name: str, *, is_wanted: bool) -> str:
         """The name of the cluster from the options, or typed by the user."""

@@ -87,10 +87,14 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
     is_k0s = any(component.supervisor is Supervisor.K0S for component in plan.components)
     is_whole = is_k0s or set(names) == {ETCD, API_SERVER, *CONTROLLERS}
     what = "etcd and the control plane" if is_whole else ", ".join(names)
+    kept = ", ".join(str(exchange.kept) for exchange in plan.exchanges)
     return [
         *unreadable_rows(plan.unreadable),
         ("Restarts", f"{what}, for about {counted(max(1, round(plan.seconds)), 'second')}"),
-        ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
+        (
+            "Old data",
+            f"kept as {kept}" if plan.has_database else "no database is left; any other files are moved aside",
+        ),
     ]
 
 

@@ -9,7 +9,7 @@ from datetime import datetime
 import click
 
 from backstay.cli.context import Call
-from backstay.recover.rollback import RollbackLoss, greatest_loss, refuse_unnamed
+from backstay.recover.rollback import OldData, RollbackLoss, greatest_loss, refuse_unnamed
 
 
 def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
@@ -19,7 +19,10 @@ def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
     loss = greatest_loss(losses)
     began = min(datetime.fromisoformat(one.began) for one in losses)
     kept = "" if loss.writes == 0 else "; the directory with them is kept"
-    return [("Date", f"{began:%Y-%m-%d %H:%M} UTC"), ("Loses", f"{loss}{kept}")]
+    lost = f"{loss}{kept}"
+    if all(one.old_data is not OldData.PRESENT for one in losses):
+        lost = f"all keys on {', '.join(one.member for one in losses)}, which had none before; the directory with them is kept"
+    return [("Date", f"{began:%Y-%m-%d %H:%M} UTC"), ("Loses", lost)]
 
 
 def confirm_rollback(call: Call, losses: Sequence[RollbackLoss], cluster_name: str) -> str:

@@ -1,0 +1,45 @@
+"""A storage that could not be read. It blocks no recovery, but it forbids the answers "healthy" and "no backup"."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.recover.sources.candidate import Kind
+from backstay.recover.sources.reader import Reader
+
+ETCD_SERVES = "etcd serves, but its data was not compared with those backups"
+NO_OTHER_SOURCE = "no other source has usable data"
+
+
+class UnreadStorage(NamedTuple):
+    """The name of the storage, and the parts of its error, which can travel to the administrator's machine."""
+
+    name: str
+    code: str
+    what: str
+    where: str
+    why: str
+    next_step: str
+
+    def error(self, consequence: str) -> errors.BackstayError:
+        """The storage's own error, and what follows from it."""
+        why = "\n".join(filter(None, (self.why, consequence)))
+        kind = errors.catalogue()[self.code]
+        return kind.error(f"{self.name} was not read: {self.what}", where=self.where, why=why, next_step=self.next_step)
+
+
+def first_unread_storage(reader: Reader) -> UnreadStorage | None:
+    """The first location whose backups could not be listed. One that merely does not exist has none."""
+    for location in (one for one in reader.candidates if one.kind is Kind.LOCATION and not one.id):
+        problem = reader.attempt(location)
+        if isinstance(problem, errors.BackstayError) and not isinstance(problem, errors.SourceNotFound):
+            return UnreadStorage(
+                name=location.name,
+                code=problem.kind.code,
+                what=problem.what,
+                where=problem.where,
+                why=problem.why,
+                next_step=problem.next_step,
+            )
+    return None
