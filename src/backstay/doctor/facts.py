@@ -265,6 +265,7 @@ class ApiServerFacts:
     ready: int | None = None
     unit: str = ""
     trusts_etcd: bool | None = None
+    why_kubectl_fails: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,6 +31,7 @@ from backstay.host.probe import PROGRAM_SECONDS, Probe
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap import survivors
 from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, why_kubectl_fails
 from backstay.recover.journal import STANDING_BY
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking
@@ -182,6 +183,10 @@ def _of_host(
     running = {"compared": probes.start("the data of the members", lambda: members.compare_data(last, clock))}
     running["saved"] = probes.start("the data in the newest backup", lambda: members.own_sources(last))
     last = _completed(last, running | {"other_etcds": other_etcds})
+    if last.api_server is not None and isinstance(ready.result(), int):
+        why = probes.start("kubectl", lambda: why_kubectl_fails(host, clock)).result()
+        why = f"the address in {ADMIN_CONF} was tried in vain: {why.why}" if isinstance(why, Unknown) else why
+        last = replace(last, api_server=replace(last.api_server, why_kubectl_fails=why))
     if last.api_server is not None:
         status = ready.result()
         last = replace(last, api_server=replace(last.api_server, ready=None if isinstance(status, Unknown) else status))

@@ -21,6 +21,7 @@ from backstay.host.discovery import HostFiles, Installation, static_pod, systemd
 from backstay.host.discovery.urls import host_of, port_of
 from backstay.host.service_commands import show_log
 from backstay.https.loopback import is_loopback
+from backstay.recover.host.admin_kubeconfig import ADMIN_CONF
 
 API_SERVER_NOT_READY = declare(
     "api-server-not-ready",
@@ -43,6 +44,10 @@ WRONG_AUTHORITY = declare(
     "The API server refuses etcd's certificate, because the CA in its flag --etcd-cafile has not signed this certificate.",
     "write the path of etcd's CA into --etcd-cafile in the API server's manifest or unit",
 )
+_REPAIR_THE_WAY = (
+    "repair what serves that address, such as haproxy, kube-vip, a load balancer or a name in the DNS; "
+    "if a certificate is refused, renew it. Do not restore a backup"
+)
 
 
 @check("api-server", "whether the API server is ready")
@@ -61,6 +66,8 @@ def readiness(facts: Facts) -> Iterator[Finding]:
         yield API_SERVER_NOT_READY.at("API server", "the API server runs, but does not answer at /readyz")
     elif not is_working(server.ready):
         yield API_SERVER_NOT_READY.at("API server", f"/readyz answers with HTTP status {server.ready}")
+    elif server.why_kubectl_fails:
+        yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=_REPAIR_THE_WAY)
 
 
 @check("api-server-address", "where the API server looks for etcd")
@@ -115,15 +122,22 @@ def wrong_authority(facts: Facts, proof: Finding) -> Advice:
     return _changed(facts, proof, "etcd-cafile", HostFiles(facts.root).host_path(right) if right is not None else "")
 
 
-@rule(
-    "api-server-not-ready",
-    API_SERVER_NOT_READY,
-    summary=lambda facts: (
-        f"{'etcd serves' if facts.serves else 'doctor has not checked etcd'}, but the API server is not ready"
-    ),
-)
+def _only_kubectl_fails(facts: Facts) -> bool:
+    server = facts.api_server
+    return server is not None and is_working(server.ready) and bool(server.why_kubectl_fails)
+
+
+def _summary(facts: Facts) -> str:
+    if _only_kubectl_fails(facts):
+        return "The API server is ready, but kubectl does not reach it"
+    return f"{'etcd serves' if facts.serves else 'doctor has not checked etcd'}, but the API server is not ready"
+
+
+@rule("api-server-not-ready", API_SERVER_NOT_READY, summary=_summary)
 def not_ready(facts: Facts, proof: Finding) -> Advice:
     """Show the API server's log."""
+    if _only_kubectl_fails(facts):
+        return Decision(proof.remedy, suggest(READ_ONLY, "sudo kubectl get --raw /readyz --kubeconfig {}", ADMIN_CONF))
     unit = facts.api_server.unit if facts.api_server is not None else ""
     look = show_log(facts.services, unit) if unit else service.pod_log(facts, API_SERVER)
     return Decision("wait a minute if etcd has just started; else correct what the API server's log shows", look)
