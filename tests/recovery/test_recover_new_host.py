@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
+import shlex
 import shutil
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 import trustme
+import yaml
 from cryptography import x509
 
 from backstay import errors
@@ -15,8 +18,10 @@ from backstay.cluster.certificates.generate import is_issued_by
 from backstay.host import LocalHost
 from backstay.recover.journal import RecoveryJournal
 from tests.support.backups.protected_host import ProtectedHost
+from tests.support.etcd.etcd_process import free_ports
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import MEMBER_NAME, PKI, ControlPlane
+from tests.support.incidents.followed_advice import SKIPPED
 from tests.support.incidents.recoveries import fill
 
 pytestmark = pytest.mark.integration
@@ -96,8 +101,51 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
         assert is_issued_by(issued, x509.load_pem_x509_certificate(authority.cert_pem.bytes()))
         assert issued.not_valid_after_utc > datetime.now(UTC)
 
-        assert host.run("recover", "--rollback", "--yes") == 0, host.err
+        assert host.run("recover", "--rollback", "--yes") == errors.ROLLBACK_REFUSED.exit_status
+        assert host.run("recover", "--rollback", "--yes", "--cluster-name", MEMBER_NAME) == 0, host.err
         assert files_of(plane) == bare
         assert plane.kubelet.process("etcd") is None
         (tmp_path / "unreachable").rename(host.near)
         assert host.run(*command, "--plan") == 0, host.err
+
+
+def write_admin_conf(plane: ControlPlane, port: int) -> None:
+    cluster = {"server": f"https://127.0.0.1:{port}", "certificate-authority": "pki/ca.crt"}
+    context = {"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c"}}]}
+    text = yaml.safe_dump({"clusters": [{"name": "c", "cluster": cluster}], **context})
+    plane.path("/etc/kubernetes/admin.conf").write_text(text)
+
+
+def test_a_new_machine_is_not_ok_until_kubectl_works_and_backups_run(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("backstay.resolve.recovery.host.BALANCER_SECONDS", 0.0)
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        (dead_balancer,) = free_ports(1)
+        write_admin_conf(plane, dead_balancer)
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure(archives=False)
+        plane.wait_ready()
+        fill(plane, KEYS)
+        assert host.run("backup", "near", "--with-companions", "kubeadm") == 0, host.err
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        for gone in (plane.path("/etc"), plane.path("/var/lib"), host.place / "state"):
+            shutil.rmtree(gone)
+        plane.kubelet.go_on()
+
+        status = host.run("recover", "--from", host.near, "--identity", host.kit, "--yes", "-o", "json")
+        report = json.loads(host.out)
+        assert (status, f":{dead_balancer}, the address in" in report["problem"]) == (4, True)
+        assert (host.run("doctor", *SKIPPED), "kubectl does not reach it" in host.out) == (4, True), host.out
+        write_admin_conf(plane, plane.ports.api_server)
+        assert host.run("doctor", *SKIPPED) in (0, 3), host.out
+
+        assert (host.run("status", "-v") != 0, "has no signing key" in host.out) == (True, True), host.out
+        admit, deploy = (shlex.split(line.split("`")[1])[2:] for line in report["reminders"][-2:])
+        assert host.run(*admit) == 0, host.err
+        assert (host.run("status", "-v") != 0, "has no timer" in host.out) == (True, True), host.out
+        deploy.remove("--start")  # this host has no systemd
+        assert host.run(*deploy, "--to", plane.path("/etc/systemd/system")) == 0, host.err
+        host.run("status", "-v")
+        assert "was rebuilt" not in host.out

@@ -36,6 +36,7 @@ from backstay.errors.known_values import current_shell, typed_in, with_known_val
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.status.rebuilt_host import unstarted_backups
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.telemetry import Reporter
@@ -109,17 +110,19 @@ def cluster_status(
         _with_attempts(copy_status(by_name[name], answers[name], problems.get(name, "")), memory.of(name))
         for name in cluster.places
     ]
+    newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
     next_start = None
     if any(copy.runs for copy in memory.copies.values()):
         plans = plans_of(promise, {copy.name: memory.of(copy.name) for copy in copies}, now)
         next_start = min(plan.start for plan in plans.values())
-    else:
-        newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
-        if newest is not None:
-            next_start = newest + promise.interval if promise.schedule is None else promise.schedule.after(newest)
+    elif newest is not None:
+        next_start = newest + promise.interval if promise.schedule is None else promise.schedule.after(newest)
+    unstarted = [] if is_own_run else unstarted_backups(cluster, wiring.access, newest, promise.interval)
+    if unstarted:
+        next_start = None
     is_running = not is_own_run and journal.is_running
     host = HostState(
-        problems=problems_of_host(cluster, wiring.access.state_directory, memory, is_running=is_running),
+        problems=(*unstarted, *problems_of_host(cluster, wiring.access.state_directory, memory, is_running=is_running)),
         lacking=tuple(_lacking(copies)),
         reports=read_reports(wiring.access.state_directory, cluster.name),
         is_running=is_running,
