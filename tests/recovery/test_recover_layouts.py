@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from backstay import errors
 from backstay.errors import BackstayError
 from backstay.host import DiskSpace, LocalHost, UnitState
 from backstay.recover import RecoverOptions, gather_host, plan_stand_by
@@ -70,10 +71,8 @@ def test_a_systemd_etcd_is_stopped_restored_sealed_and_started(newest_peer: Peer
         manager.start("etcd.service")  # with an empty disk: it founds nothing
         wait_for(lambda: "cannot fetch cluster info" in (root / "etcd.log").read_text())
 
-        recovery_on(host).rollback()
-        # It had failed before, so it is not started again on what it had failed on. There is no data: the seal stays.
-        assert manager.calls[-2:] == ["stop etcd.service", "reload"]
-        assert list(data.iterdir()) == []
+        with pytest.raises(errors.RollbackRefused, match="no old data"):
+            recovery_on(host).rollback()
         assert "ETCD_INITIAL_CLUSTER_STATE=existing" in settings.read_text()
     finally:
         manager.close()

@@ -140,7 +140,8 @@ def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was
 
         plane.path("/backup").mkdir()
         undone = save(plane, plane.path("/backup/undone.db"))
-        assert host.run("recover", "--rollback", "--yes") == 0, host.err
+        assert host.run("recover", "--rollback", "--yes") == errors.ROLLBACK_REFUSED.exit_status
+        assert host.run("recover", "--rollback", "--yes", "--cluster-name", plane.name) == 0, host.err
         plane.wait_ready()
         assert served(plane) == {}
         assert {row["name"]: row["problem"] for row in host.plan()["sources"]}[str(undone)].endswith("was rolled back")
@@ -315,7 +316,7 @@ def test_a_rollback_brings_back_the_hold_that_its_recovery_has_released(
         assert host.run("backup", "near") == 3
         host.json("recover", "--yes", "--from", old, "--cluster-name", plane.name)
         assert host.json("hold", "list", "near") == []
-        host.json("recover", "--rollback", "--yes")
+        host.json("recover", "--rollback", "--yes", "--cluster-name", plane.name)
         plane.wait_ready()
         assert host.run("backup", "near") == 3
         assert [hold["points"][0] for hold in host.json("hold", "list", "near")] == [good]
