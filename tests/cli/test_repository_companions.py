@@ -11,6 +11,7 @@ import pytest
 from backstay.crypto.key_slots import identity_of
 from tests.support.backups.sample_repository import Cluster, small_history
 from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
+from tests.support.kubernetes.encrypted_values import configuration, encrypt
 
 KEEPER = identity_of(b"\7" * 32)
 SECRET = b"-----BEGIN EC PRIVATE KEY----- canary-companion-41c7"
@@ -193,8 +194,10 @@ def test_the_kit_names_what_a_restore_would_lack(cli: RepositoryCli, host: Path)
     assert cli.run(*kit, "-i", cli.key) == 3
     assert codes(cli) == {"kit-unproven", "kit-pki-missing", "kit-release-unknown"}
     # Values that only the EncryptionConfiguration opens, and a point without it.
-    cluster.put(b"/registry/secrets/a/b", b"k8s:enc:aescbc:v1:key1:" + bytes(40))
-    cluster.put(b"/registry/secrets/a/c", b"k8s:enc:kms:v2:vault:" + bytes(40))
+    cluster.put(b"/registry/secrets/a/b", encrypt("aescbc:key1:a", b"/registry/secrets/a/b"))
+    keys = configuration("aescbc:key1:a", "kms:vault", "identity")
+    (host / "etc/kubernetes/enc/config.yaml").write_text(keys)
+    cluster.put(b"/registry/secrets/a/c", b"k8s:enc:kms:v1:vault:" + bytes(40))
     assert backed_up(cli, host, cluster) == 0
     assert cli.run(*kit, "-i", cli.key) == 4
     assert {"kit-encryption-missing", "kit-needs-service"} <= codes(cli)
