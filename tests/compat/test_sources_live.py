@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 import threading
 from pathlib import Path
 
@@ -11,11 +12,13 @@ import pytest
 from backstay import errors
 from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
+from backstay.resolve.clusters import listens
 from backstay.sources import Selection, live_history, open_direct
 from backstay.text.values import NO_COMPACTION, Revision
-from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, free_ports
 from tests.support.harness import peers
 from tests.support.harness.peers import Peer
+from tests.support.kubernetes.operator_cluster import wait_for
 
 KEYS = 2500
 """More than two pages of values."""
@@ -109,3 +112,20 @@ def test_the_data_directory_of_a_running_member_is_refused(
     assert "code: directory-in-use" in capsys.readouterr().err
     assert run(["keys", str(etcd.data_dir / "member/snap/db")], {}) == 9
     assert "code: directory-in-use" in capsys.readouterr().err
+
+
+def test_the_history_ends_behind_a_proxy_that_reports_no_progress(
+    etcd: EtcdProcess, newest_peer: Peer, tmp_path: Path
+) -> None:
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    proxied = ConnectionOptions.of([address])
+    for key in ("/a", "/a", "/other"):
+        etcd.etcdctl("put", key, "v")
+    words = [newest_peer.etcd, "grpc-proxy", "start", "--endpoints", etcd.endpoint, "--listen-addr", address]
+    with subprocess.Popen(words, cwd=tmp_path, stderr=subprocess.DEVNULL) as proxy:
+        try:
+            wait_for(lambda: listens(proxied.endpoints[0]), "the proxy does not start")
+            with open_direct("live", connect=lambda: Client(proxied)) as source:
+                assert [record.item.version for record in source.history(b"/a")] == [1, 2]
+        finally:
+            proxy.kill()

@@ -6,6 +6,7 @@
 A watch sends nothing if there were no further changes, so this module asks etcd for the progress of the watch. etcd answers only
 when the watch has sent all events, but releases before 3.4.31 and 3.5.13 answer too early. So this module waits for two answers in
 a row without an event between them, and checks the answers of those releases against the keys.
+`etcd grpc-proxy` never answers, so a long silence is checked against the keys too.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import math
 import time
 from collections.abc import Iterator
 
+from backstay import errors
 from backstay.etcd.client import Client
 from backstay.etcd.messages import results
 from backstay.etcd.messages.watch import Event, EventType, WatchBatch
@@ -25,6 +27,8 @@ from backstay.text.values import NO_COMPACTION, Revision
 _ASK_SECONDS = 0.15
 """The pause between two requests for progress. Every 0.1 s, etcd sends events to watches that lag behind; the pause is longer."""
 
+_SILENT_ASKS = 20
+_MOST_SILENCES = 10
 _ANSWERS = 2
 _PAGE_KEYS = 50
 
@@ -47,10 +51,21 @@ def records(
     first = max(first, since)
     if first > revision:
         return
-    answers = 0
+    answers = silences = 0
     sub, last = 0, max(1, first - 1)
     with client.watch(key, range_end=range_end, start_revision=first, fragment=True) as watcher:
         for batch in _asking_for_progress(watcher):
+            if batch is None:
+                if not _may_send_more(client, key, range_end, Revision(last), revision):
+                    return
+                silences += 1
+                if silences == _MOST_SILENCES:
+                    raise errors.STREAM_BROKEN.error(
+                        "etcd has stopped sending its history",
+                        next_step="if this is a proxy, name a member with --endpoints",
+                    )
+                continue
+            silences = 0
             if batch.is_progress:
                 answers += batch.header.revision >= revision
                 may_be_early = answers and not watcher.reports_in_order()
@@ -122,11 +137,17 @@ def _may_send_more(client: Client, key: bytes, range_end: bytes, seen: Revision,
     )
 
 
-def _asking_for_progress(watcher: Watcher) -> Iterator[WatchBatch]:
-    """The batches of `watcher`, among them the answers to repeated requests for its progress."""
+def _asking_for_progress(watcher: Watcher) -> Iterator[WatchBatch | None]:
+    """The batches of `watcher`, among them the answers to repeated requests for its progress. None stands for a long silence."""
+    unanswered = 0
     while True:
-        yield from _batches(watcher, _ASK_SECONDS)
+        for batch in _batches(watcher, _ASK_SECONDS):
+            unanswered = 0
+            yield batch
         watcher.request_progress()
+        unanswered += 1
+        if unanswered % _SILENT_ASKS == 0:
+            yield None
 
 
 def _batches(watcher: Watcher, seconds: float) -> Iterator[WatchBatch]:
