@@ -186,3 +186,14 @@ def test_kubectl_asks_what_it_may_do(twins: Twins) -> None:
     assert twins.printed(twins.ours, "auth", "can-i", "list", "pods") == "yes\n"
     with pytest.raises(AssertionError, match="can-i"):
         twins.printed(twins.ours, "auth", "can-i", "delete", "pods")
+
+
+def test_events_of_the_new_group_are_those_of_the_real_server(twins: Twins) -> None:
+    assert "regarding" in twins.same("get", "events.events.k8s.io", "-A", "-o", "json")
+
+
+@pytest.mark.parametrize("line", ["explain pods", "diff -f {}", "apply -f {}", "auth can-i get secrets --as nobody"])
+def test_kubectl_prints_the_reason_of_a_refusal(twins: Twins, line: str, tmp_path: Path) -> None:
+    (file := tmp_path / "new.json").write_text('{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "new"}}')
+    with pytest.raises(AssertionError, match="it is read-only" if "{}" in line else "this is a backup"):
+        twins.printed(twins.ours, *line.format(file).split())

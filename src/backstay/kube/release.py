@@ -37,3 +37,5 @@ class Release(NamedTuple):
 
 OLDEST = Release(1, 17)
 """The oldest release in the table of fields."""
+SHELL_BUILD = "+backstay"
+"""The end of the `gitVersion` by which the API of `kube shell` differs from a cluster."""

@@ -29,10 +29,14 @@ class FieldTerm(NamedTuple):
     value: str
     is_equal: bool
 
+    @property
+    def places(self) -> tuple[tuple[str, ...], ...]:
+        """The paths at which an object may have the field."""
+        return _PLACES.get(self.path) or (tuple(self.path.split(".")),)
+
     def fits(self, item: JsonObject) -> bool:
         """Whether the object matches the term."""
-        paths = _PLACES.get(self.path) or (tuple(self.path.split(".")),)
-        found = next((value for path in paths if (value := part(item, *path)) is not None), None)
+        found = next((value for path in self.places if (value := part(item, *path)) is not None), None)
         text = str(found).lower() if isinstance(found, bool) else str(found)
         if found is None:
             text = _ABSENT.get(self.path, "")

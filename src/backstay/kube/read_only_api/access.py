@@ -27,11 +27,18 @@ _ACCESS, _RULES, _SELF = REVIEWS = (
 )
 """The only types that a client may create. Such an object is a question, and is never stored."""
 
-READ_ONLY = "this is a backup, and it is read-only. To put objects back into a cluster, use `backstay kube restore`"
+READ_ONLY = (
+    "this is a backup, and it is read-only, also for the dry runs of `kubectl diff`. To put objects back into a cluster, "
+    "leave this shell, and use `backstay kube restore`"
+)
+NO_IMPERSONATION = "this is a backup, and it does not evaluate roles, so it cannot answer for another user (--as)"
+NO_SCHEMAS = "this is a backup, and it has no schemas: they are in the API server, not in etcd"
 SECRETS_HIDDEN = (
     "the values of Secrets are hidden, so Secrets can only be listed as a table. To read them, as helm does for its "
     "releases, start `backstay kube shell` with --show-secrets"
 )
+NOT_MISSING = "Secrets are hidden without --show-secrets, so they may look missing"
+"""`kubectl describe` passes over a refusal, and calls the Secret "not found". It does print a warning."""
 _NO_LOGS = "this is a backup, and it has no logs: they are on the nodes, not in etcd"
 _NOTHING_RUNS = "this is a backup: it has the objects, but no running container or node to connect to"
 _CONNECTING = ("exec", "attach", "portforward", "proxy")

@@ -12,12 +12,14 @@ from backstay.kube.objects import Objects
 from backstay.kube.printers.field_selectors import read_field_selector
 from backstay.kube.printers.label_selectors import read_label_selector
 from backstay.kube.printers.selectors import Selectors
-from backstay.kube.read_only_api import access
+from backstay.kube.read_only_api import access, events
 from backstay.kube.read_only_api.discovery import AGGREGATED, Discovery, ServedType
 from backstay.kube.read_only_api.pages import Pages
 from backstay.kube.read_only_api.representations import Form, Representation, form_of
 from backstay.kube.read_only_api.request_info import RequestInfo, read_path
+from backstay.kube.read_only_api.selectable_fields import require_fields
 from backstay.kube.read_only_api.status import Failure, unknown_path
+from backstay.kube.release import SHELL_BUILD, Release
 from backstay.kube.values import JsonObject
 from backstay.runtime.clock import Clock
 from backstay.server.http.messages import Request
@@ -82,9 +84,14 @@ class Api:
             if request.path in ("/api", "/apis") and AGGREGATED in accept.split(","):
                 return Answer(self._discovery.aggregated(request.path), media_type=AGGREGATED)
             return self._about(request.path) if info is None else Answer(self._discovery.document(request.path, info))
+        if any(name.startswith("impersonate-") for name in request.headers):
+            raise Failure(HTTPStatus.FORBIDDEN, access.NO_IMPERSONATION)
         form = form_of(accept)
         why = self._refusal("get" if is_reading else "create", info)
-        if why and (why != access.SECRETS_HIDDEN or form is Form.WHOLE):
+        if why == access.SECRETS_HIDDEN and form is Form.WHOLE:
+            refused = Failure(HTTPStatus.FORBIDDEN, why)
+            return Answer(refused.status, [access.NOT_MISSING], refused.code)
+        if why and why != access.SECRETS_HIDDEN:
             raise Failure(HTTPStatus.FORBIDDEN, why)
         served = self._discovery.find(info)
         if info.subresource not in ("", "status") or (is_reading and served.resource in access.REVIEWS):
@@ -99,11 +106,11 @@ class Api:
 
     def _about(self, path: str) -> Answer:
         """What the server says about itself."""
-        path, (major, minor) = path.rstrip("/"), self._objects.release
+        path = path.rstrip("/")
         if path == "/version":
-            return Answer({"major": str(major), "minor": str(minor), "gitVersion": f"v{major}.{minor}.0+backstay"})
+            return Answer(_version(self._objects.release))
         if path == "/openapi/v3":
-            return Answer({"paths": {}})
+            raise Failure(HTTPStatus.FORBIDDEN, access.NO_SCHEMAS)
         if path not in _PLAIN:
             raise unknown_path()
         return Answer(_PLAIN[path], media_type="text/plain")
@@ -114,7 +121,7 @@ class Api:
             include = "Metadata"
         shown = Representation(form, served, self._objects, self._clock.now(), include)
         if info.name:
-            page = self._pages.one(served, info.namespace, info.name)
+            page = self._pages.one(served.stored, info.namespace, info.name)
             return Answer(shown.single(page.objects[0]), page.warnings)
         if query.get("watch") in _YES:
             return self._watch(info, served, shown, query)
@@ -122,7 +129,7 @@ class Api:
         if query.get("resourceVersionMatch") == "Exact" and query.get("resourceVersion") != revision:
             raise Failure(HTTPStatus.GONE, f"only the resource version {revision} is served")
         position, limit = _number(query, "continue"), _number(query, "limit")
-        page = self._pages.page(served, info.namespace, _selectors(query), position, limit)
+        page = self._pages.page(served.stored, info.namespace, self._selectors(query, served), position, limit)
         more = {"continue": str(page.next_position)} if page.next_position else {}
         return Answer(shown.listed(page.objects, {"resourceVersion": revision, **more}), page.warnings)
 
@@ -131,21 +138,35 @@ class Api:
         seconds, asked = _number(query, "timeoutSeconds"), query.get("sendInitialEvents")
         if not (query.get("resourceVersion", "") in ("", "0") if asked is None else asked in _YES):
             return Watch((), (), seconds)
-        page = self._pages.page(served, info.namespace, _selectors(query))
-        events = [{"type": "ADDED", "object": shown.single(each)} for each in page.objects if each.json is not None]
+        page = self._pages.page(served.stored, info.namespace, self._selectors(query, served))
+        added = [{"type": "ADDED", "object": shown.single(each)} for each in page.objects if each.json is not None]
         if asked is not None:
             end = {"resourceVersion": str(self._objects.revision), "annotations": {"k8s.io/initial-events-end": "true"}}
-            events.append({"type": "BOOKMARK", "object": shown.without_content(end)})
-        return Watch(events, page.warnings, seconds)
+            added.append({"type": "BOOKMARK", "object": shown.without_content(end)})
+        return Watch(added, page.warnings, seconds)
+
+    def _selectors(self, query: _Query, served: ServedType) -> Selectors:
+        try:
+            labels = read_label_selector(query.get("labelSelector", ""))
+            fields = read_field_selector(query.get("fieldSelector", ""))
+        except errors.FormatError as problem:
+            raise Failure(HTTPStatus.BAD_REQUEST, problem.what) from problem
+        if served.resource.group == events.GROUP:
+            fields = events.core_selector(fields)
+        require_fields(fields, served.stored, self._objects)
+        return Selectors(labels, fields)
 
 
-def _selectors(query: _Query) -> Selectors:
-    try:
-        return Selectors(
-            read_label_selector(query.get("labelSelector", "")), read_field_selector(query.get("fieldSelector", ""))
-        )
-    except errors.FormatError as problem:
-        raise Failure(HTTPStatus.BAD_REQUEST, problem.what) from problem
+def _version(release: Release) -> JsonObject:
+    """The answer for `/version`. Typed clients require every field; a backup does not tell how its API server was built."""
+    major, minor = release
+    return {
+        "major": str(major),
+        "minor": str(minor),
+        "gitVersion": f"v{major}.{minor}.0{SHELL_BUILD}",
+        "buildDate": "1970-01-01T00:00:00Z",
+        **dict.fromkeys(("gitCommit", "gitTreeState", "goVersion", "compiler", "platform"), "unknown"),
+    }
 
 
 def _number(query: _Query, name: str) -> int:

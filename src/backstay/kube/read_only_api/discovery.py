@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from backstay.kube.objects import Choice, Objects
+from backstay.kube.read_only_api import events
 from backstay.kube.read_only_api.access import READING, REVIEWS
 from backstay.kube.read_only_api.request_info import RequestInfo
 from backstay.kube.read_only_api.status import unknown_path
@@ -41,6 +42,11 @@ class ServedType(NamedTuple):
         """`v1`, `apps/v1`."""
         return _api_version(self.resource.group, self.version)
 
+    @property
+    def stored(self) -> ServedType:
+        """The type as which its objects are stored. It differs only for `events.k8s.io`."""
+        return ServedType(self.resource._replace(group=""), "v1") if self.resource.group == events.GROUP else self
+
 
 class Discovery:
     """The types of `objects`."""
@@ -50,6 +56,7 @@ class Discovery:
         built_in = [resource for resource in objects.resources if not resource.is_custom and not resource.is_special]
         custom = sorted(objects.resources.custom, key=lambda resource: resource.group)
         found = [ServedType(each, version) for each in built_in for version in _built_in_versions(each, objects)]
+        found.append(ServedType(objects.find("events")._replace(group=events.GROUP), "v1"))
         found += (ServedType(review, "v1") for review in REVIEWS)
         found += (ServedType(_named(each), version) for each in custom for version in _custom_versions(each, objects))
         self._groups: dict[str, dict[str, dict[str, ServedType]]] = {}

@@ -7,6 +7,7 @@ starting again for each page would take quadratic time.
 from __future__ import annotations
 
 import itertools
+from collections import Counter
 from collections.abc import Iterator
 from http import HTTPStatus
 from typing import NamedTuple
@@ -19,9 +20,10 @@ from backstay.kube.read_only_api.status import Failure
 from backstay.kube.redaction import redact
 from backstay.kube.values import PROBLEMS, KubernetesObject
 
+_WITHOUT_KEY = ("encrypted", "key-missing", "plugin-failed")
 _MOST_PAUSED = 8
 _MOST_NAMED = 20
-"""A client prints each warning, and one missing key can make thousands of Secrets unreadable."""
+"""A client prints each warning."""
 
 
 class Page(NamedTuple):
@@ -53,7 +55,7 @@ class Pages:
         return Page([found], _warnings([found]))
 
     def page(self, served: ServedType, namespace: str, selectors: Selectors, position: int = 0, limit: int = 0) -> Page:
-        """At most `limit` matching objects from `position` on; all of them if `limit` is 0."""
+        """At most `limit` matching objects from `position` on; all of them if `limit` is 0. Raises `Failure`."""
         choice = Choice(served.resource, namespace or None, selectors.name)
         items = self._paused.pop((choice, position), None)
         if items is None:
@@ -64,11 +66,25 @@ class Pages:
                 self._pause(choice, next_position, itertools.chain((item,), items))
                 return Page(matching, _warnings(faulty), next_position)
             found = self._shown(self._objects.decode(item), served)
+            self._require_key(found, served)
             if is_matching := selectors.fit(found):
                 matching.append(found)
             if found.json is None or (is_matching and found.problem is not None):  # unknown is not "no match"
                 faulty.append(found)
         return Page(matching, _warnings(faulty))
+
+    def _require_key(self, found: KubernetesObject, served: ServedType) -> None:
+        """Fail a list whose key is missing or wrong, as an API server does. Most clients would show it as empty."""
+        code = found.problem.code if found.problem is not None else ""
+        if code in _WITHOUT_KEY or (code == "decryption-failed" and not self._is_only_damaged(served)):
+            way = "start `backstay kube shell` with the --encryption-config that the cluster had at that time"
+            raise Failure(HTTPStatus.INTERNAL_SERVER_ERROR, f"{_warning(found)}; {way}")
+
+    def _is_only_damaged(self, served: ServedType) -> bool:
+        """Whether only one object of a type cannot be decrypted, and another one shows that the key is right."""
+        encrypted = (obj for obj in self._objects.objects(Choice(served.resource)) if obj.encrypted)
+        is_readable = Counter(obj.json is not None for obj in encrypted)
+        return is_readable[False] == 1 and is_readable[True] > 0
 
     def _pause(self, choice: Choice, position: int, items: Iterator[KeyValue]) -> None:
         if len(self._paused) == _MOST_PAUSED:

@@ -11,6 +11,7 @@ from backstay.kube.objects import Objects
 from backstay.kube.printers.column_selection import section_of
 from backstay.kube.printers.columns import Cell, Column, Context
 from backstay.kube.printers.tables import UNREADABLE, row_of
+from backstay.kube.read_only_api import events
 from backstay.kube.read_only_api.discovery import ServedType
 from backstay.kube.read_only_api.status import Failure
 from backstay.kube.safe_access import mapping
@@ -69,10 +70,13 @@ class Representation:
         return {"kind": self._form.value, "apiVersion": _META, "metadata": metadata}
 
     def _item(self, json: JsonObject) -> JsonObject:
-        return json if self._form is Form.WHOLE else _metadata_of(json)
+        return self._whole(json) if self._form is Form.WHOLE else _metadata_of(json)
+
+    def _whole(self, json: JsonObject) -> JsonObject:
+        return events.from_core(json) if self._served.resource.group == events.GROUP else json
 
     def _table(self, found: Sequence[KubernetesObject], metadata: JsonObject, *, is_single: bool = False) -> JsonObject:
-        section = section_of(self._served.resource, found, self._objects, is_single=is_single)
+        section = section_of(self._served.stored.resource, found, self._objects, is_single=is_single)
         rows = [(row_of(section.columns, item, self._context), item) for item in section.items]
         return {
             **self.without_content(metadata),
@@ -85,7 +89,7 @@ class Representation:
     def _included(self, item: JsonObject) -> JsonObject | None:
         if self._include == "None":
             return None
-        return item if self._include == "Object" and UNREADABLE not in item else _metadata_of(item)
+        return self._whole(item) if self._include == "Object" and UNREADABLE not in item else _metadata_of(item)
 
 
 def _metadata_of(json: JsonObject) -> JsonObject:

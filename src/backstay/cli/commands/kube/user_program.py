@@ -2,6 +2,7 @@
 
 On a control-plane host, the shell's startup file often sets KUBECONFIG to the real cluster. Somebody who believes to be in a backup
 might then change that cluster. So our variables are set again after the startup files, and an unknown shell is not used.
+A tool such as direnv may still change KUBECONFIG later. So each prompt checks it, and names the backup only if it is ours.
 """
 
 from __future__ import annotations
@@ -31,6 +32,8 @@ _WITHOUT_ALIASES = """for name in kubectl k oc helm k9s; do
     esac
 done
 """
+_EXPANDING_PROMPTS = {"bash": "shopt -s promptvars", "zsh": "setopt prompt_subst"}
+_ELSEWHERE = "(NOT THE BACKUP) "
 _UNSAFE_IN_A_PROMPT = re.compile(r"[^\w.:@+-]", re.ASCII)
 
 
@@ -61,11 +64,17 @@ def shell(
         path = shutil.which("bash", path=environment.get("PATH")) or "/bin/sh"
     name, prompt = Path(path).name, f"({_UNSAFE_IN_A_PROMPT.sub('_', context)}) "
     exports = "".join(f"export {variable}={shlex.quote(value)}\n" for variable, value in variables.items())
+    in_force = "".join(f"${variable}" for variable in ("KUBECONFIG", *REDIRECTING))
+    is_ours = f'test "{in_force}" = {shlex.quote(variables["KUBECONFIG"])}'
+    label = f"{is_ours} && printf %s '{prompt}' || printf %s '{_ELSEWHERE}'"
     if name == "fish":
-        own = f"functions -c fish_prompt own_prompt; function fish_prompt; echo -n '{prompt}'; own_prompt; end"
+        own = f"functions -c fish_prompt own_prompt; function fish_prompt; {label}; own_prompt; end"
         after = f"{exports}set -e {' '.join(REDIRECTING)}\n{own}"
         return with_variables((path, "--init-command", after), environment, variables)
-    after = f"{exports}{_WITHOUT_ALIASES}unset {' '.join(REDIRECTING)}\nPS1='{prompt}'\"$PS1\"\n"
+    after = (
+        f"{exports}{_WITHOUT_ALIASES}unset {' '.join(REDIRECTING)}\n{_EXPANDING_PROMPTS.get(name, '')}\n"
+        f"backstay_label() {{ {label}; }}\nPS1='$(backstay_label 2>/dev/null)'\"$PS1\"\n"
+    )
     home = environment.get("HOME") or Path.home()
     if name == "bash":
         file = _startup_file(private / "bashrc", f"{home}/.bashrc", after)

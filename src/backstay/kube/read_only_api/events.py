@@ -1,0 +1,33 @@
+"""The group `events.k8s.io`. It has the Events of the core group, with other names for some fields."""
+
+from __future__ import annotations
+
+from backstay.kube.printers.field_selectors import FieldSelector
+from backstay.kube.values import JsonObject
+
+GROUP = "events.k8s.io"
+_RENAMED = {
+    "involvedObject": "regarding",
+    "message": "note",
+    "reportingComponent": "reportingController",
+    "source": "deprecatedSource",
+    "firstTimestamp": "deprecatedFirstTimestamp",
+    "lastTimestamp": "deprecatedLastTimestamp",
+    "count": "deprecatedCount",
+}
+_IN_CORE = {new: old for old, new in _RENAMED.items()}
+
+
+def from_core(event: JsonObject) -> JsonObject:
+    """An Event of the core group as `events.k8s.io/v1` has it."""
+    renamed = {_RENAMED.get(name, name): value for name, value in event.items() if value != ""}
+    return {**renamed, "apiVersion": f"{GROUP}/v1"}
+
+
+def core_selector(selector: FieldSelector) -> FieldSelector:
+    """A selector of this group, with the field names of the core group."""
+    terms = []
+    for term in selector.terms:
+        first, dot, rest = term.path.partition(".")
+        terms.append(term._replace(path=_IN_CORE.get(first, first) + dot + rest))
+    return FieldSelector(tuple(terms))
