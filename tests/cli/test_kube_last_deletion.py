@@ -120,7 +120,7 @@ class History:
                 client.kv.put(key, value)
 
     def lost(self, *words: str) -> set[str]:
-        found = self._run("lost", "--endpoints", self._etcd.endpoint, *words, "--from")
+        found = self._run("lost", *words, "--from")
         return {each["name"] for each in found["changes"] if each["change"] == "deleted"}
 
     def restore(self, *words: str) -> set[str]:
@@ -129,7 +129,7 @@ class History:
         return {each["name"] for each in found["objects"] if each["outcome"] == "restored"}
 
     def _run(self, *words: str, after: tuple[str, ...] = ()) -> Any:
-        environment = {"BACKSTAY_STATE_DIR": str(self._directory / "state")}
+        environment = {"BACKSTAY_STATE_DIR": str(self._directory / "state"), "BACKSTAY_ENDPOINTS": self._etcd.endpoint}
         status = run(["kube", *words, str(self._directory / "near"), *after, "-o", "json"], environment)
         out, self.said = self._capsys.readouterr()
         if "source-unclear" in self.said:
@@ -178,7 +178,8 @@ def test_a_deleted_namespace_comes_back_whole_and_a_second_run_takes_the_same_st
     history.start()
     whole = {"shop", "a", "b"} | (set() if kept_in in ("nothing", "backup") else {"new"})
     assert history.lost() == history.lost("-n", "shop") == whole
-    assert "the last state before" in history.said and "--at" in history.said
+    assert "state before" in history.said and "--at" in history.said
+    assert ("may be missing" in history.said) is (kept_in in ("backup", "nothing"))
     assert history.lost("configmaps") == whole - {"shop"}
     assert history.restore("cm/b") == {"shop", "b"}
     assert history.restore("-n", "shop") == whole - {"shop", "b"}

@@ -224,7 +224,7 @@ def test_volumes_that_were_kept_are_freed_and_others_are_called_empty(
     assert restore(server, source, "-n", "shop", "-y") == 0
     said = capsys.readouterr().err
     assert "shop/kept: gets its old data back\n" in said
-    assert "shop/lost: EMPTY: the storage deleted the data" in said
+    assert "shop/lost: EMPTY: the reclaim policy has told the storage" in said
     assert "shop/forgotten: gets its old data back if the storage still has the disk" in said
     freed, again = server.find("pv", "pv-kept"), server.find("pv", "pv-forgotten")
     assert freed is not None and again is not None
@@ -567,6 +567,17 @@ def test_a_helm_release_goes_back_whole_or_not_at_all(
     assert server.writes == []
     assert restore(server, source, "-n", "shop", "-y", "--prune", *both) == 0
     assert server.find("secret", "sh.helm.release.v1.app.v2", "shop") is server.find("svc", "debug", "shop") is None
+
+
+def test_an_object_that_a_helm_upgrade_has_removed_is_left_to_the_advised_rollback(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Helm 3 refuses to roll back to an object that exists, if the present revision lacks it."""
+    removed = made("ConfigMap", "settings", metadata=OF_HELM)
+    source = backup(tmp_path, ROOT, SHOP, removed, helm_record(1, "deployed", removed))
+    put_all(etcd, SHOP, helm_record(2, "deployed"), helm_record(1, "superseded", removed))
+    assert restore(server, source, "-n", "shop", "-y") == 3
+    assert "helm rollback app 1" in capsys.readouterr().err and server.writes == []
 
 
 def test_a_copy_takes_nothing_of_the_original_and_names_what_points_there(

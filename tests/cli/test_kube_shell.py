@@ -56,7 +56,9 @@ def db(tmp_path_factory: pytest.TempPathFactory) -> Path:
     cluster = Cluster()
     for number in range(7):
         put(cluster, f"configmaps/shop/map-{number}", "v1", "ConfigMap", {"labels": {"odd": str(number % 2)}})
-    cluster.put(b"/registry/configmaps/shop/sealed", b"k8s:enc:aescbc:v1:key1:" + bytes(48))
+    cluster.put(b"/registry/configmaps/shop/torn", bytes(48))
+    cluster.put(b"/registry/podtemplates/shop/sealed", b"k8s:enc:aescbc:v1:key1:" + bytes(48))
+    put(cluster, "events/shop/pulled", "v1", "Event", involvedObject={"kind": "Pod", "name": "web"}, message="Pulled")
     copies = {
         "kubectl.kubernetes.io/last-applied-configuration": PASSWORD,
         "note": "was hunter2-secret",
@@ -132,13 +134,55 @@ def test_a_bad_parameter_is_a_bad_request(api: Served, query: str) -> None:
 def test_an_object_that_cannot_be_decoded_is_named_in_a_warning(api: Served, query: str) -> None:
     reply = api.request(MAPS + query)
     (warning,) = reply.warnings
-    assert "shop/sealed cannot be decoded" in warning and "--encryption-config" in warning
-    assert "sealed" not in reply.text
+    assert "shop/torn cannot be decoded" in warning
+    assert "torn" not in reply.text
+
+
+@pytest.mark.parametrize("query", ["", "?labelSelector=odd", "?watch=1&timeoutSeconds=1"])
+def test_a_list_whose_key_is_missing_is_an_error(api: Served, query: str) -> None:
+    for form in (None, TABLE, METADATA):
+        reply = api.request(f"/api/v1/podtemplates{query}", form)
+        assert reply.status == 500 and "--encryption-config" in reply.json["message"]
+
+
+@pytest.mark.parametrize(
+    ("path", "field", "status"),
+    [("/api/v1/pods", "spec.nodeName", 200), ("/api/v1/pods", "spec.nodename", 400), ("/api/v1/pods", "status", 400),
+     ("/apis/batch/v1/jobs", "status.successful", 200), ("/apis/shop.test/v1/widgets", "kind", 200),
+     ("/apis/shop.test/v1/widgets", "spec.size", 400)],
+)  # fmt: skip
+def test_an_unknown_field_is_refused_and_gives_no_empty_list(api: Served, path: str, field: str, status: int) -> None:
+    assert api.request(f"{path}?fieldSelector={field}%3Dx").status == status
+
+
+def test_no_answer_is_given_for_another_user(api: Served) -> None:
+    other = {"Impersonate-User": "system:anonymous"}
+    assert api.request(MAPS, other).status == api.request(REVIEW, other, "POST", b"{}").status == 403
+
+
+def test_events_are_served_in_both_groups(api: Served) -> None:
+    path = "/apis/events.k8s.io/v1/namespaces/shop/events"
+    (event,) = api.request(f"{path}?fieldSelector=regarding.name%3Dweb").json["items"]
+    assert (event["apiVersion"], event["note"], event["regarding"]["kind"]) == ("events.k8s.io/v1", "Pulled", "Pod")
+    assert api.request(f"{path}/pulled").json == event
+    assert api.request(path, TABLE).json == api.request("/api/v1/events", TABLE).json
+
+
+def test_the_version_has_every_field_that_typed_clients_require(api: Served) -> None:
+    required = {"buildDate", "compiler", "gitCommit", "gitTreeState", "gitVersion", "goVersion", "platform"}
+    assert required | {"major", "minor"} == api.request("/version").json.keys()
+
+
+def test_a_restore_does_not_take_the_backup_for_a_cluster(
+    api: Served, db: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run(["kube", "restore", str(db), "-n", "shop", "-y"], {"KUBECONFIG": str(api.kubeconfig)}) == 2
+    assert "kube shell" in capsys.readouterr().err
 
 
 def test_an_object_that_cannot_be_decoded_has_a_row_and_is_not_called_missing(api: Served) -> None:
-    assert api.request(MAPS, TABLE).json["rows"][-1]["cells"][:2] == ["sealed", "<encrypted>"]
-    assert api.request(f"{MAPS}/sealed").status == 500
+    assert api.request(MAPS, TABLE).json["rows"][-1]["cells"][0] == "torn"
+    assert api.request(f"{MAPS}/torn").status == 500
     assert api.request(f"{MAPS}/other").json["message"] == 'configmaps "other" not found'
 
 
@@ -147,7 +191,7 @@ def test_an_object_that_cannot_be_decoded_has_a_row_and_is_not_called_missing(ap
 )
 def test_secrets_are_tables_and_metadata_without_their_values(api: Served, path: str) -> None:
     refused = api.request(path)
-    assert refused.status == 403 and "--show-secrets" in refused.json["message"]
+    assert refused.status == 403 and "--show-secrets" in refused.json["message"] and refused.warnings
     with_objects = f"{path}{'&' if '?' in path else '?'}includeObject=Object"
     for reply in (api.request(path, TABLE), api.request(with_objects, TABLE), api.request(path, METADATA)):
         assert '"team":"blue"' in reply.text
@@ -253,7 +297,7 @@ def test_nothing_stays_after_kill_9(db: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("program", "words"), [("bash", []), ("sh", []), ("false", []), ("sh", ["--", "bash"])])
-def test_a_startup_file_cannot_send_the_shell_to_the_real_cluster(
+def test_a_startup_file_cannot_redirect_the_shell_and_the_prompt_shows_a_later_change(
     db: Path, tmp_path: Path, program: str, words: list[str]
 ) -> None:
     startup = tmp_path / ".bashrc"
@@ -261,7 +305,8 @@ def test_a_startup_file_cannot_send_the_shell_to_the_real_cluster(
         "export KUBECONFIG=/etc/kubernetes/admin.conf HELM_KUBECONTEXT=prod OWN=kept\nalias k='sudo kubectl'\n"
     )
     ours, theirs = pty.openpty()
-    os.write(ours, b'echo "$OWN $HELM_KUBECONTEXT$(alias k)|$PS1" > ~/seen; cat "$KUBECONFIG" >> ~/seen; exit 4\n')
+    os.write(ours, b'echo "$OWN $HELM_KUBECONTEXT$(alias k)|" > ~/seen; cat "$KUBECONFIG" >> ~/seen\n')
+    os.write(ours, b"KUBECONFIG=production; echo moved-$OWN\nexit 4\n")
     environment = {**os.environ, "HOME": str(tmp_path), "SHELL": program, "ENV": str(startup)}
     command = [sys.executable, "-m", "backstay", "kube", "shell", str(db), *words]
     with open(ours, "rb"), open(theirs, "wb") as terminal:
@@ -274,9 +319,16 @@ def test_a_startup_file_cannot_send_the_shell_to_the_real_cluster(
             start_new_session=True,
             check=False,
         )
+        terminal.write(b"the end")
+        terminal.flush()
+        screen = b""
+        while not screen.endswith(b"the end"):
+            screen += os.read(ours, 4096)
+    before, _, after = screen.partition(b"moved-kept")
+    assert b"(k.db@" in before and b"k.db" not in after and b"(NOT THE BACKUP)" in after
     seen = (tmp_path / "seen").read_text()
     assert ended.returncode == 4
-    assert seen.startswith("kept |(k.db@") and '"current-context": "k.db@' in seen
+    assert seen.startswith("kept |") and '"current-context": "k.db@' in seen
 
 
 @pytest.mark.parametrize(

@@ -290,7 +290,7 @@ def test_claims_get_the_disks_back_that_the_storage_kept(cluster: Cluster) -> No
     command = ["kube", "restore", str(source), "--kubeconfig", str(cluster.kubeconfig), "-n", name, "--dry-run"]
     planned = cluster.backstay(*command).stdout
     assert f"{name}/kept-db-0: gets its old data back" in planned
-    assert f"{name}/lost-db-0: EMPTY: the storage deleted the data" in planned
+    assert f"{name}/lost-db-0: EMPTY: the reclaim policy has told the storage" in planned
     cluster.restore(source, "-n", name)
     claim = cluster.get("pvc", "kept-db-0", "-n", name)
     assert (claim["status"]["phase"], claim["spec"]["volumeName"]) == ("Bound", f"{name}-kept-db-0")

@@ -3,7 +3,8 @@
 A case deletes a namespace, a kind, a definition, an owner or any object, with one of the propagation policies. The comparison
 with the state before shares no code with backstay. All cases use one cluster, so each also works on the results of the others.
 
-A second kind of case edits and adds objects, or upgrades a Helm release, and lets backstay find the state in a repository.
+A second kind of case edits and adds objects, or upgrades a Helm release, and lets backstay find the state in a repository. In a
+third kind, people work between the backup and a deletion, and etcd sometimes compacts its history.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ from tests.support.kubernetes.operator_cluster import (
 
 pytestmark = pytest.mark.timeout(900)
 
-CASES, CHANGES = 200, 100
+CASES, CHANGES, DAYS = 200, 100, 30
 DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 SPARED = ("apiservices", "ipaddresses", "servicecidrs", "flowschemas", "prioritylevelconfigurations")
 """The API server needs these to answer the test itself."""
@@ -176,7 +177,18 @@ def test_a_bad_change_is_undone_or_is_named(
 
     def restore(*words: str) -> tuple[int, Any, str]:
         return backstay(
-            "kube", "restore", near, "-n", SHOP, "--kubeconfig", site.kubeconfig, "--wait", "60s", "-y", *words
+            "kube",
+            "restore",
+            near,
+            "-n",
+            SHOP,
+            "--kubeconfig",
+            site.kubeconfig,
+            "--wait",
+            "60s",
+            "-y",
+            *site.connection,
+            *words,
         )
 
     assert backstay("init", near, "--new-identity", tmp_path / "key", "--recovery-kit", tmp_path / "kit")[0] == 0
@@ -237,6 +249,64 @@ def test_a_bad_change_is_undone_or_is_named(
     status, _, said = restore("--at", good, *options)
     assert status == 0 and not changed_in_shop(before, cluster.wait_until_quiet()), said
     cluster.api.delete(cluster.path(bystander))
+
+
+@pytest.mark.parametrize("seed", range(DAYS))
+def test_the_days_work_comes_back_or_is_named_or_lies_in_the_missing_time(
+    seed: int, site: Site, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    chance, cluster, near, team = random.Random(seed), site.cluster, tmp_path / "near", f"team-{seed}"
+    environment = {"BACKSTAY_STATE_DIR": str(tmp_path / "state"), "KUBECONFIG": str(site.kubeconfig)}
+
+    def backstay(*words: object) -> Any:
+        capsys.readouterr()
+        status = run([*map(str, words), "-o", "json"], environment)
+        said = capsys.readouterr()
+        assert status == 0, said.err
+        return json.loads(said.out)
+
+    def compact() -> None:
+        revision = cluster.api.read("/api/v1/namespaces")["metadata"]["resourceVersion"]
+        run(["ctl", "compaction", revision, *site.connection], environment)  # it fails if the API server was faster
+
+    cluster.api.create("/api/v1/namespaces", {"metadata": {"name": team}})
+    kinds = [kind for kind in ADDED if kind != "persistentvolumeclaims"]
+    own = [add_object(cluster, (kind, team, "old")) for kind in kinds]
+    outside = add_object(cluster, ("configmaps", GITOPS, team))
+    backstay("init", near, "--new-identity", tmp_path / "key", "--recovery-kit", tmp_path / "kit")
+    backstay("backup", near, *site.connection)
+
+    work_began, worked_on = datetime.now(UTC), chance.sample(own, chance.randint(1, 2))
+    for name in worked_on:
+        cluster.change(name, spoil)
+    worked_on.append(add_object(cluster, (chance.choice(kinds), team, "today")))
+    work_ended = datetime.now(UTC).replace(microsecond=0)
+    compaction = chance.choice(["never", "before", "before", "after"])
+    if compaction == "before":
+        compact()
+    before = cluster.wait_until_quiet()
+    victims = chance.choice([[("namespaces", "", team)], sorted({*own, *worked_on})])
+    victims.insert(chance.randint(0, len(victims)), outside)
+    for victim in victims:
+        cluster.api.delete(cluster.path(victim))
+    if compaction == "after" or chance.random() < 0.5:
+        wait_for(lambda: cluster.state().keys().isdisjoint(victims), "the deletion does not end")
+    if compaction == "after":
+        compact()
+
+    report = backstay("kube", "restore", near, "-n", team, "--wait", "60s", "-y", *site.connection)
+    rest, gap = report["stillMissing"], report["gap"]
+    assert outside in {(each["resource"], each["namespace"], each["name"]) for each in rest["objects"]}
+    backstay(*shlex.split(rest["remedy"])[1:], "-y")
+    different = set(compare(before, cluster.wait_until_quiet()))
+    with capsys.disabled():
+        sys.stdout.write(f" {seed}: compaction {compaction}, {len(different)} differences\n")
+    if different:
+        assert gap and different <= set(worked_on), different
+        assert datetime.fromisoformat(gap["since"]) <= work_began and work_ended <= datetime.fromisoformat(gap["until"])
+    for name in (outside, ("namespaces", "", team)):
+        cluster.api.delete(cluster.path(name))
+    wait_for(lambda: ("namespaces", "", team) not in cluster.state(), "the namespace is not deleted")
 
 
 def test_a_copy_of_the_shop_leaves_the_original_alone(site: Site, tmp_path: Path) -> None:

@@ -16,3 +16,11 @@ def why_other_cluster(before: Objects, after: Objects) -> str:
         return f"{opening}: it has no namespace kube-system"
     uids = {text(namespace.json, "metadata", "uid") for namespace in (old, new)} - {""}
     return f"{opening}: its namespace kube-system has another uid" if len(uids) > 1 else ""
+
+
+def is_same_etcd(one: Objects, other: Objects) -> bool:
+    """Whether both have the same kube-system, created at the same revision. Only then can their revisions be compared."""
+    own, others = (objects.get(objects.find("namespaces"), "kube-system") for objects in (one, other))
+    if own is None or others is None:
+        return False
+    return own.create_revision == others.create_revision and not why_other_cluster(one, other)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import posixpath
 
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
@@ -11,6 +12,12 @@ _NOT_SOURCES = ("capacity", "claimRef", "nodeAffinity")
 _ON_A_NODE = ("hostPath", "local")
 _MOUNT_SETTINGS = ("fsType", "readOnly", "secretRef", "type")
 _PROVISIONER = "storage.kubernetes.io/csiProvisionerIdentity"
+_KEEPING_DRIVERS = {
+    "efs.csi.aws.com": "EFS keeps the directory of a deleted access point by default",
+    "nfs.csi.k8s.io": "the directory is kept or archived if the driver's onDelete says so",
+    "smb.csi.k8s.io": "the directory is kept or archived if the driver's onDelete says so",
+}
+_ANY_STORAGE = "the storage may still have the disk, or a snapshot of it"
 
 
 def source_of(volume: JsonObject | None) -> JsonObject:
@@ -49,8 +56,22 @@ def differ_in_attributes(volume: JsonObject | None, other: JsonObject | None) ->
 
 
 def loses_data(volume: JsonObject | None) -> bool:
-    """Whether the reclaim policy makes the storage delete the data together with the claim."""
+    """Whether the reclaim policy tells the storage to delete the data together with the claim."""
     return text(volume, "spec", "persistentVolumeReclaimPolicy") in ("Delete", "Recycle")
+
+
+def where_data_may_lie(volume: JsonObject | None) -> str:
+    """Where to look for the data of a deleted volume. Some provisioners only rename it, and backstay cannot ask the storage."""
+    if nfs := mapping(volume, "spec", "nfs"):
+        parent, name = posixpath.split(text(nfs, "path").rstrip("/"))
+        share = f"{text(nfs, 'server')}:{parent}"
+        return f"look for {name} or archived-{name} in {share}: NFS provisioners often only rename the directory"
+    if csi := mapping(volume, "spec", "csi"):
+        driver = text(csi, "driver")
+        return f"look for {text(csi, 'volumeHandle')} of {driver}: {_KEEPING_DRIVERS.get(driver, _ANY_STORAGE)}"
+    for kind, source in source_of(volume).items():
+        return f"look for {kind} {' '.join(map(str, source.values()))}: {_ANY_STORAGE}"
+    return _ANY_STORAGE
 
 
 def claim_named_by(volume: JsonObject | None) -> tuple[str, str] | None:

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from backstay.errors.findings import Finding
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import break_findings
+from backstay.repository.retention.break_holds import Suspicion, break_findings
 from backstay.resolve.repositories import Access
 from backstay.telemetry import Reporter
 
@@ -17,9 +17,12 @@ def warn_of(breaks: Iterable[Finding], reporter: Reporter) -> None:
         reporter.warn(f"{finding.sentence}; {finding.remedy}", code=finding.code)
 
 
-def warn_of_breaks(repository: Repository, access: Access, cluster: str, reporter: Reporter) -> None:
+def warn_of_breaks(
+    repository: Repository, access: Access, cluster: str, reporter: Reporter, *, with_deletions: bool = True
+) -> None:
     """Print the breaks of `cluster`, or of all clusters, about which nobody has decided. Raises the errors of the storage."""
-    warn_of(break_findings(repository, name_of(repository, access), cluster), reporter)
+    found = break_findings(repository, name_of(repository, access), cluster)
+    warn_of((finding for finding in found if with_deletions or not isinstance(finding, Suspicion)), reporter)
 
 
 def name_of(repository: Repository, access: Access) -> str:

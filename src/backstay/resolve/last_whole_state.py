@@ -1,6 +1,6 @@
 """Finds the last state of a repository in which some objects were whole: the answer to "what was just deleted or changed?".
 
-The search goes back from the running cluster, through the archive and the backups, and groups the losses of these objects into
+The search goes back from the running cluster, through etcd's own history, the archive and the backups. It groups the losses into
 accidents (`kube.history.accidents`).
 
 A loss counts even if the object is back by now. So a second run of a restore chooses the same state, and not an older accident.
@@ -18,8 +18,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
-from datetime import datetime
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import chain, cycle, pairwise
 from pathlib import Path
 from weakref import WeakKeyDictionary
@@ -27,8 +26,9 @@ from weakref import WeakKeyDictionary
 from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.kube.export.references import Reference
-from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents
+from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents, deletions_around
 from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
+from backstay.kube.history.whole_state import Gap, LostObjects, WholeState
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.values import Identity
 from backstay.repository.archive.timeline import State, Timeline
@@ -41,6 +41,8 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.pins import explaining_sweeps, reserved
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.point_in_time import state_name
+from backstay.resolve.recent_history import RecentHistory
+from backstay.resolve.recent_losses import Comparison, RecentLosses, missing_before
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
@@ -50,17 +52,6 @@ from backstay.telemetry import Reporter
 from backstay.text.values import Revision
 
 _MOST_LISTED = 5
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class WholeState:
-    """A state. `at` is its name for --at. `accident` says what happened after it, and is empty for the newest state."""
-
-    at: str
-    time: datetime | None
-    backup_time: datetime
-    accident: str = ""
-    earlier: EarlierChanges | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,8 +70,14 @@ class StateSearch:
     """Searches one repository. Raises the errors of reading."""
 
     def __init__(
-        self, repository: Repository, timeline: Timeline, newest: State, read: Callable[[State], Objects]
+        self,
+        repository: Repository,
+        timeline: Timeline,
+        newest: State,
+        read: Callable[[State], Objects],
+        history: RecentHistory,
     ) -> None:
+        self._history, self._recent = history, RecentLosses(history)
         self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
         self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
         self._starts: WeakKeyDictionary[Losses, Revision] = WeakKeyDictionary()
@@ -97,7 +94,8 @@ class StateSearch:
             choice = self._choose(scope, present)
         except BeyondHorizon as beyond:
             raise self._key_needed(scope, beyond.unfinished) from None
-        self._unless_archive_is_locked(choice.likely)
+        if not choice.likely.recent_source:
+            self._unless_archive_is_locked(choice.likely)
         return choice
 
     def _newest_readable(self) -> WholeState:
@@ -132,7 +130,8 @@ class StateSearch:
 
     def _choose(self, scope: Scope, present: Present) -> StateChoice:
         self._sought = ()
-        found = accidents(self._losses(scope, present))
+        newest = self._open(self._newest, scope)
+        found = accidents(self._losses(newest, scope, present))
         passed: list[Accident] = []
         older: list[Accident] = []
         for accident in found:
@@ -141,9 +140,12 @@ class StateSearch:
             passed = [*passed, accident][:_MOST_LISTED]
         else:
             if not passed:
-                return StateChoice(likely=self._newest_readable())
+                return StateChoice(likely=replace(self._newest_readable(), gap=self._gap_after(newest)))
             accident, older, passed = passed[0], passed[1:], []
         likely = self._before(accident)
+        if accident.first.losses.is_recent and not self._passes_over_backups(accident):
+            missing = missing_before(accident, newest, present)
+            likely = replace(likely, passed_over=LostObjects(objects=missing, at=self._newest_readable().at))
         undone = (
             next((earlier for earlier in found if earlier.has_overwritten), None) if accident.may_be_restore else None
         )
@@ -219,21 +221,51 @@ class StateSearch:
         first = accident.first
         end = self._ends[first.losses]
         time = first.time if end.window is not None and first.revision > end.window.start else None
+        is_recent = first.revision != self._timeline.facts(end.point).revision
         return WholeState(
             at=self._name(end, first.revision),
             time=time,
             backup_time=end.point.time,
             accident=str(accident),
             earlier=self._earlier_changes(accident),
+            recent_source=self._recent.source_of(first) if is_recent else "",
+            gap=self._gap_after(first.losses) if first.is_in_gap else None,
+            whole_accident=self._whole_accident(accident),
+            newer=self._lost_objects(newer, self._ends[newer[-1].losses])
+            if (newer := accident.newer_versions())
+            else None,
         )
+
+    def _gap_after(self, losses: Losses) -> Gap | None:
+        if self._recent.continues(losses):
+            return None
+        end = self._ends[losses]
+        since = self._recent.time_of(losses) or end.time or end.point.time
+        later = (point.time for point in self._timeline.points if point.time > since)
+        until = next(later, None)
+        return Gap(since=since, until=until, why="no backup has them" if until else self._history.why_missing)
+
+    def _whole_accident(self, accident: Accident) -> LostObjects | None:
+        losses = accident.first.losses
+        start = self._starts.get(losses) or self._recent.start_of(losses)
+        if accident.first.is_in_gap or losses is not accident.last.losses or start is None:
+            return None
+        end = self._ends[losses]
+        everywhere = (_timed(loss, end.window) for loss in Losses(losses.objects, Scope()).after(start))
+        return self._lost_objects(deletions_around(accident, everywhere), end)
+
+    def _lost_objects(self, deletions: Sequence[Loss], end: State) -> LostObjects:
+        """Those of the deleted objects that the state before all `deletions` has. That state is in the source of `end`."""
+        revision = min((loss.revision for loss in deletions), default=0)
+        objects = tuple(loss.object for loss in deletions if loss.object.create_revision <= revision)
+        return LostObjects(objects=objects, at=self._name(end, revision))
 
     def _name(self, end: State, revision: int | None) -> str:
         return state_name(end.point.id, self._timeline.facts(end.point).revision, revision)
 
-    def _losses(self, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
+    def _losses(self, losses: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
         """All losses that can be read, newest first. The history in a backup has no times."""
-        losses = self._open(self._newest, scope)
-        yield from _at_end(losses.since_end(present), self._newest)
+        yield from self._after_end(losses, scope, partial(Losses.since_end, present=present))
         for end, older in self._intervals(losses, scope):
             if self._ends[losses] != end:
                 losses = self._open(end, scope)
@@ -245,7 +277,14 @@ class StateSearch:
             if older is not None:
                 later, losses = losses.objects, self._open(older, scope)
                 if self._may_differ(older, end, first - losses.objects.revision):
-                    yield from _at_end(losses.until(later.at(first)), older)
+                    yield from self._after_end(losses, scope, partial(Losses.until, later=later.at(first)), first)
+
+    def _after_end(self, stored: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
+        """The losses between a state of the repository and a later one, as `RecentLosses.after` finds them."""
+        end = self._ends[stored]
+        for loss in self._recent.after(stored, scope, compare, until):
+            self._ends.setdefault(loss.losses, State(end.point))
+            yield loss._replace(time=end.time or end.point.time) if loss.losses is stored else loss
 
     def _may_differ(self, older: State, end: State, gap: int) -> bool:
         """Whether `older` may have objects that the history of `end` lacks, `gap` revisions later."""
@@ -334,13 +373,16 @@ class StateSearch:
 
 @contextmanager
 def state_search(
-    sources: Sources, source: str, settings: Settings, reporter: Reporter, keys: Sequence[Path] = ()
-) -> Iterator[StateSearch | None]:
-    """None if `source` is not a repository, or if the user has chosen a state. Raises the errors of `Sources.open`."""
+    sources: Sources,
+    source: str,
+    settings: Settings,
+    reporter: Reporter,
+    history: RecentHistory,
+    keys: Sequence[Path] = (),
+) -> Iterator[StateSearch]:
+    """The search in the repository `source`. Raises the errors of `Sources.open`."""
     named = find_repository(source, sources.access)
-    if named is None or named[1] or sources.at or settings.at:
-        yield None
-        return
+    assert named is not None
     location, _, access = named
     cache = sources.cache_directory(access)
     with opened_repository(
@@ -350,7 +392,7 @@ def state_search(
         catalogue.require_sound()
         points = catalogue.of_cluster(sources.cluster)
         choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
-        warn_of_breaks(repository, access, sources.cluster, reporter)
+        warn_of_breaks(repository, access, sources.cluster, reporter, with_deletions=False)
         timeline = Timeline(repository, points)
         if timeline.is_locked(points[-1]):
             raise key_needed(repository, points[-1], "read the newest backup")
@@ -367,7 +409,7 @@ def state_search(
                 opened = pins.enter_context(open_state(repository, state))  # closing only frees its cache
                 return open_objects(decrypted(opened, keys), settings)
 
-            yield StateSearch(repository, timeline, newest, read)
+            yield StateSearch(repository, timeline, newest, read, history)
 
 
 def _distinct(states: Iterable[WholeState]) -> tuple[WholeState, ...]:
@@ -385,7 +427,3 @@ def _up_to_horizon(found: Iterator[Accident]) -> Iterator[Accident]:
 def _timed(loss: Loss, window: Window | None) -> Loss:
     """A loss with its time, if it lies in a `window` of the archive."""
     return loss._replace(time=State.within(window, loss.revision + 1).time if window is not None else None)
-
-
-def _at_end(found: Iterator[Loss], end: State) -> Iterator[Loss]:
-    return (loss._replace(time=end.time or end.point.time) for loss in found)

@@ -6,8 +6,9 @@ snapshot file and a data directory have such a history too. Commands and the con
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -20,12 +21,14 @@ from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository, has_several_backups
 from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
-from backstay.telemetry import Reporter
+from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:  # most sources are files
     from backstay.repository.lineage.manifest import Manifest
     from backstay.sources import Source
+
+_REVISION_OF_BACKUP = re.compile(r"(?P<backup>(?P<lineage>[0-9a-f]{16})-[0-9]+)@(?P<revision>[0-9]{1,19})")
 
 
 @contextmanager
@@ -41,7 +44,12 @@ def opened_objects(
     with ExitStack() as opened:
         try:
             found = opened.enter_context(sources.open(source, reporter, at="" if dated else at))
-        except errors.PointNotFound as caught:
+        except (errors.PointNotFound, errors.KeyUnavailable) as caught:
+            if (recent := _after_backup(sources, source, at, settings, keys, opened)) is not None:
+                yield recent
+                return
+            if isinstance(caught, errors.KeyUnavailable):
+                raise
             later = _later(sources, source, at, reporter)
             if later is None:
                 raise
@@ -59,17 +67,48 @@ def opened_objects(
         yield objects
 
 
+def names_revision(at: str) -> bool:
+    """Whether `at` is a `state_name` with a revision, which may be only in etcd's recent history."""
+    return _REVISION_OF_BACKUP.fullmatch(at) is not None
+
+
+def _after_backup(
+    sources: Sources, source: str, at: str, settings: Settings, keys: Sequence[Path], opened: ExitStack
+) -> Objects | None:
+    """A revision after a backup that the archive lacks: from a later backup, or from etcd's recent history."""
+    from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
+
+    if (name := _REVISION_OF_BACKUP.fullmatch(at)) is None or settings.at:
+        return None
+    revision = Revision(int(name["revision"]))
+
+    def open_at(state: str) -> Objects:
+        found = opened.enter_context(sources.open(source, SilentReporter(), at=state))
+        return open_objects(decrypted(found, keys), settings)
+
+    with suppress(errors.PointNotFound, errors.KeyUnavailable):
+        return open_at(f"{name['lineage']}@{revision}")
+    backup = open_at(name["backup"])
+    if revision < backup.revision:
+        return None
+    part = opened.enter_context(RecentHistory(sources_of_cluster(sources, source), settings, keys)).part_with(
+        revision, backup
+    )
+    return None if part is None else part.objects.at(revision)
+
+
 def state_name(backup: str, own_revision: int, revision: int | None) -> str:
-    """The --at of a revision in the history of a backup, or in the archive after it. No later backup changes its meaning."""
+    """The --at of a revision in the history of a backup, or in the changes after it. No later backup changes its meaning."""
     return backup if revision in (None, own_revision) else f"{backup}@{revision}"
 
 
 def name_of_opened(objects: Objects) -> str:
-    """The `state_name` of objects that were opened from a repository."""
+    """The `state_name` of objects that were opened from a repository; empty if they come from etcd's recent history."""
     from backstay.sources.repository.source import RepositorySource
 
     source = _undecrypted(objects)
-    assert isinstance(source, RepositorySource)
+    if not isinstance(source, RepositorySource):
+        return ""
     return state_name(source.point.manifest.id, source.point.facts.revision, objects.revision)
 
 
@@ -80,6 +119,13 @@ def file_of_opened(objects: Objects) -> Path:
     source = _undecrypted(objects)
     assert isinstance(source, StoredSource)
     return source.path
+
+
+def is_live(objects: Objects) -> bool:
+    """Whether objects were opened from a running etcd."""
+    from backstay.sources.live import LiveSource
+
+    return isinstance(_undecrypted(objects), LiveSource)
 
 
 def label_of_opened(objects: Objects) -> str:

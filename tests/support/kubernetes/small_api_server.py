@@ -27,6 +27,7 @@ class SmallApiServer:
     store: ObjectStore
     kubeconfig: Path
     api: KubernetesApi
+    etcd: str
     requests: list[tuple[str, str]] = field(default_factory=list)
     refuse: Callable[[str, str, Any], Reply | None] = lambda method, path, body: None
     """Answers a request instead of the server: (method, path, body) -> (status, body), or None."""
@@ -47,7 +48,7 @@ def small_api_server(endpoint: str, kubeconfig: Path) -> Iterator[SmallApiServer
     """Serve the objects of the etcd at `endpoint` on a free port of this machine, and write `kubeconfig`."""
     with ObjectStore({"etcd-servers": endpoint}) as store:
         api, lock = KubernetesApi(store), threading.Lock()
-        server = SmallApiServer(store, kubeconfig, api)
+        server = SmallApiServer(store, kubeconfig, api, endpoint)
 
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"

@@ -114,7 +114,7 @@ def backup(tmp_path: Path, *objects: Json) -> Path:
 def restore(server: SmallApiServer, source: Path, *words: str) -> int:
     return run(
         ["kube", "restore", str(source), "--kubeconfig", str(server.kubeconfig), "--wait", "0s", *words],
-        {"BACKSTAY_STATE_DIR": str(source.parent / "state")},
+        {"BACKSTAY_STATE_DIR": str(source.parent / "state"), "BACKSTAY_ENDPOINTS": server.etcd},
     )
 
 

@@ -12,9 +12,10 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
+from backstay import errors
 from backstay.errors import BackstayError
 from backstay.kube.api_server.client import ApiServer
-from backstay.kube.release import OLDEST, Release
+from backstay.kube.release import OLDEST, SHELL_BUILD, Release
 
 
 class Endpoint(NamedTuple):
@@ -48,11 +49,24 @@ class Served:
         self._versions: dict[str, tuple[str, ...]] = {}
 
     @functools.cached_property
+    def _git_version(self) -> str:
+        return str((self._api.get("/version") or {}).get("gitVersion"))
+
+    def require_cluster(self) -> None:
+        """Raise `USAGE` if the server is that of `kube shell`. Compared with itself, a backup would lack nothing."""
+        if self._git_version.endswith(SHELL_BUILD):
+            raise errors.USAGE.error(
+                "this kubeconfig leads to the backup of a `kube shell`, and not to a cluster",
+                where=f"context {self._api.access.context}",
+                next_step="leave that shell with Ctrl-D and repeat the command, or add --kubeconfig with the file of your cluster",
+            )
+
+    @functools.cached_property
     def release(self) -> Release:
         """The release of the server."""
-        version = self._api.get("/version") or {}
+        version = self._git_version
         try:
-            return Release.parse(str(version.get("gitVersion")))
+            return Release.parse(version)
         except BackstayError:
             return OLDEST
 

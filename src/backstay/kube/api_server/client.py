@@ -29,6 +29,8 @@ from backstay.runtime.closeable import Closing
 
 MERGE_PATCH = "application/merge-patch+json"
 JSON_PATCH = "application/json-patch+json"
+_JSON = "application/json"
+ONLY_METADATA = f"{_JSON};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,{_JSON}"
 _TRIES = 5
 _PAUSE_SECONDS = 0.2
 _LONGEST_PAUSE_SECONDS = 10.0
@@ -90,14 +92,16 @@ class ApiServer(Closing):
         self._own = threading.local()
         self._opened: list[http.client.HTTPConnection] = []
 
-    def call(self, method: str, path: str, body: Any = None, *, content_type: str = "application/json") -> Answer:
+    def call(
+        self, method: str, path: str, body: Any = None, *, content_type: str = _JSON, accept: str = _JSON
+    ) -> Answer:
         """Send one request. An answer with an error status is returned too, except for status 401, which raises an error."""
         content = None if body is None else _encoded(body)
         pause, tries = _PAUSE_SECONDS, 0
         while True:
             tries += 1
             number, token, context = self._login.now()
-            headers = {"Accept": "application/json", "User-Agent": "backstay", "Content-Type": content_type}
+            headers = {"Accept": accept, "User-Agent": "backstay", "Content-Type": content_type}
             if token:
                 headers["Authorization"] = f"Bearer {token}"
             try:
@@ -138,18 +142,18 @@ class ApiServer(Closing):
         answer = self.call("GET", path)
         return None if answer.status == 404 else self.require(answer, "GET", path)
 
-    def collection(self, path: str) -> list[JsonObject]:
+    def collection(self, path: str, *, accept: str = _JSON) -> list[JsonObject]:
         """All objects of a collection; empty if the server does not have this collection."""
         found: list[JsonObject] = []
         following = ""
         while True:
             page = f"{path}?limit={_PAGE_OBJECTS}" + (f"&continue={quote(following, safe='')}" if following else "")
-            answer = self.call("GET", page)
+            answer = self.call("GET", page, accept=accept)
             if answer.status == 404:
                 return found
             if answer.status == 410 and following:  # the list took so long that its revision was compacted
                 page = path
-                answer, found = self.call("GET", page), []
+                answer, found = self.call("GET", page, accept=accept), []
             body = self.require(answer, "GET", path)
             found += body.get("items") or ()
             following = str((body.get("metadata") or {}).get("continue") or "")

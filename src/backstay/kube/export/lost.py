@@ -44,7 +44,7 @@ _BY_ITSELF = frozenset({Left.MADE, Left.OWNED, Left.TOKEN, Left.OVER, Left.ENDIN
 class Fate(Enum):
     """What happened to the data of a volume, as far as the objects show."""
 
-    DELETED = "the reclaim policy makes the storage delete the data"
+    DELETED = "the reclaim policy tells the storage to delete the data"
     GONE = "the object is gone; the policy keeps the data on the storage"
     THERE = "the volume still exists"
 

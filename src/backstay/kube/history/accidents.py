@@ -34,7 +34,7 @@ class Accident:
     """`first` is its earliest loss. The other attributes say whether it has hit objects that the user has named or overwrites."""
 
     def __init__(self, last: Loss) -> None:
-        self.first = last
+        self.first = self.last = last
         self.first_overwritten = last
         """Its earliest loss of an object to overwrite; without one, its last loss."""
         self.is_named = self.has_overwritten = False
@@ -57,6 +57,19 @@ class Accident:
         """Whether its edits may be those of an earlier `kube restore --overwrite`."""
         edits = [edit for edit in self._edits.values() if edit.losses.differs(edit.object, edit.after)]
         return bool(edits) and all(may_be_restore(edit.object.json, edit.after) for edit in edits)
+
+    def newer_versions(self) -> list[Loss]:
+        """The deletions of objects that were created or changed after the accident began. The state before it lacks these."""
+        first = self.first
+        written = [loss for loss in self.deletions.values() if loss.object.mod_revision > first.revision]
+        if not written:
+            return []
+        before = first.losses.objects.at(first.revision)
+        return [
+            loss
+            for loss in written
+            if (old := before.read(loss.object.key)) is None or loss.losses.differs(loss.object, old.json)
+        ]
 
     def undoes(self, earlier: Accident) -> bool:
         """Whether it has given an object the content from before `earlier`."""
@@ -141,3 +154,14 @@ def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
             accident = Accident(loss)
     if accident is not None:
         yield accident
+
+
+def deletions_around(accident: Accident, everywhere: Iterable[Loss]) -> list[Loss]:
+    """All deletions of the accidents that overlap `accident`. `everywhere` has the losses of the whole cluster, newest first."""
+    found: list[Loss] = []
+    for other in accidents(everywhere):
+        if other.first.revision <= accident.last.revision and other.last.revision >= accident.first.revision:
+            found += other.deletions.values()
+        if other.first.revision <= accident.first.revision:
+            break
+    return found

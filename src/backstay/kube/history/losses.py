@@ -74,10 +74,19 @@ class Loss(NamedTuple):
     after: JsonObject | None = None
     """For `CHANGED`: the next version."""
 
+    @property
+    def is_in_gap(self) -> bool:
+        """Whether it has happened at an unknown revision after the end of its source."""
+        return self.revision == self.losses.objects.revision
+
     def follows(self, earlier: Loss) -> bool:
         """Whether both losses are close enough to be one accident."""
         if self.time is None or earlier.time is None:
-            return self.losses is earlier.losses and self.revision - earlier.revision <= _NEAR_WRITES
+            # The archive lags by seconds, so it may end in the middle of an accident.
+            continues_archive = self.losses.is_recent and earlier.time is not None and not earlier.is_in_gap
+            return (
+                self.losses is earlier.losses or continues_archive
+            ) and self.revision - earlier.revision <= _NEAR_WRITES
         return self.time - earlier.time <= _NEAR
 
 
@@ -93,10 +102,10 @@ class Horizon(NamedTuple):
 
 
 class Losses:
-    """The losses of a scope in one source with its history."""
+    """The losses of a scope in one source with its history. It `is_recent` if no backup has this history."""
 
-    def __init__(self, objects: Objects, scope: Scope) -> None:
-        self.objects = objects
+    def __init__(self, objects: Objects, scope: Scope, *, is_recent: bool = False) -> None:
+        self.objects, self.is_recent = objects, is_recent
         self._scope = scope
         self._requests = [(self._resources(word), name) for word, name in scope.requests]
         if self._requests[1:] and not all(resources or name for resources, name in self._requests[1:]):
@@ -356,6 +365,19 @@ class Losses:
         if wanted is not None and place != wanted and (place or not self._requests):
             return False
         return not self._requests or _is_requested(identity, self._requests)
+
+
+def present_in(later: Objects) -> Present:
+    """Reads the objects of a later state of the same etcd. Those that have not changed are not decoded again."""
+    entries = later.source.keys(Selection(), later.settings.at, sizes=False)
+    versions = {entry.key: entry.mod_revision for entry in entries}
+    _ = later.resources
+
+    def present(obj: KubernetesObject) -> JsonObject | None:
+        now = obj if versions.get(obj.key) == obj.mod_revision else later.read(obj.key)
+        return None if now is None else now.json or {}
+
+    return present
 
 
 def _may_be_lost(resource: Resource) -> bool:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import Reference, deleted_with
 from backstay.kube.restore.schedule import Schedule
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
+from backstay.kube.safe_access import mapping
 
 
 def waiting_text(blocker: Step) -> str:
@@ -33,6 +36,20 @@ def drop_unused_revisions(plan: Plan) -> None:
     for step in plan.of(Action.CREATE):
         if step.creator is Creator.HISTORY and any(owner in staying for _, owner in step.owners):
             step.action, step.why, step.is_expected = Action.LEAVE, "its owner is not restored", False
+
+
+def drop_surplus_pods(plan: Plan) -> None:
+    """Do not expect more Pods than a patched workload has replicas."""
+    steps = {step.reference: step for step in plan.steps}
+    expected = Counter[Reference]()
+    for pod in plan.steps:
+        workload = steps.get(pod.workload) if pod.workload is not None and pod.is_expected else None
+        if workload is not None and workload.is_patched:
+            expected[workload.reference] += 1
+            replicas = mapping(workload.stored, "spec").get("replicas")
+            if isinstance(replicas, int) and expected[workload.reference] > replicas:
+                pod.why, pod.is_expected = "a patch gives its workload fewer replicas", False
+                pod.remedy = "scale the workload up"
 
 
 def fail_dependents(plan: Plan) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay.kube.disks import claim_named_by, is_on_a_node, is_same_disk, loses_data
+from backstay.kube.disks import claim_named_by, is_on_a_node, is_same_disk, loses_data, where_data_may_lie
 from backstay.kube.export.references import data_source_of
 from backstay.kube.finalizers import is_terminating
 from backstay.kube.restore.steps import Action, Plan, Step
@@ -58,7 +58,11 @@ class Claims:
             claim.fate = self._volumes.doubt_about(old) or fate
             if self._volumes.is_other_cluster and loses_data(self._volumes.stored(old)):
                 claim.unretained = f"persistentvolumes/{old}"
-        elif self._volumes.fate(old, claim.identity.namespace, claim.identity.name) is Fate.DELETING:
+            return
+        of_volume = self._volumes.fate(old, claim.identity.namespace, claim.identity.name)
+        if of_volume is Fate.DELETED:
+            claim.remedy = f"{claim.identity.name}: {where_data_may_lie(self._volumes.stored(old))}"
+        elif of_volume is Fate.DELETING:
             claim.remedy = _RESCUE.format(text(self._volumes.with_disk_of(old), "metadata", "name"))
 
     def _of_new(self, claim: Step, old: str) -> tuple[Fate, str]:

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from backstay import errors
 from backstay.errors.suggest import ROUTINE, Command, suggest
 from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.export.references import Reference, deleted_with
 from backstay.kube.helm import RECORD_KINDS, HelmRelease, manifests_of, release_of, revision_of
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.excerpt import is_excerpt
@@ -19,12 +20,16 @@ from backstay.kube.restore.steps import Action, Addition, Plan, Step
 from backstay.kube.safe_access import text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
+_ONLY_WHOLE = "it belongs to the Helm release {}, which can only go back as a whole"
+_SELECT_ALL = "select all of it, with --prune and --overwrite"
+
 
 def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_options: Command) -> None:
     """Take partial rollbacks out of `plan`, and fill `plan.helm_advice`. Raises `ApiForbidden` if records cannot be listed."""
     replaced = [step.stored for step in plan.of(Action.OVERWRITE, Action.CONFLICT)]
     replaced += [step.stored for step in plan.of(Action.CREATE) if revision_of(step.stored)]
     replaced += [addition.living for addition in plan.added]
+    left_to_helm: list[Step] = []
     for release in sorted(set(filter(None, map(release_of, replaced)))):
         steps = [step for step in plan.steps if release_of(step.stored) == release]
         added = [addition for addition in plan.added if release_of(addition.living) == release]
@@ -49,10 +54,25 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
         elif _goes_back_whole(release, steps, added, stored, present):
             advice = ""
         else:
-            advice = _advice(release, stored, present, helm_options)
+            removed = _removed_by_upgrade(release, steps, present[-1])
+            if any(step.is_named or step.identity.kind in HOLD_DATA for step in removed):
+                advice = f"has a newer revision, which lacks restored objects; to take it back, {_SELECT_ALL}"
+            else:
+                advice = _advice(release, stored, present, helm_options)
+                for step in removed:
+                    _hold_back_step(release, step)
+                left_to_helm += removed
         if advice:
             _hold_back(release, steps, added)
             plan.helm_advice.append(f"{name} {advice}")
+    _leave_children(plan, {step.reference for step in left_to_helm})
+
+
+def _leave_children(plan: Plan, absent: set[Reference]) -> None:
+    """Do not wait for the Pods and Endpoints of objects that are not created."""
+    for step in plan.steps if absent else ():
+        if step.is_awaited and not absent.isdisjoint((step.workload, *deleted_with(step.identity, step.stored))):
+            step.why, step.is_expected = "its owner is not restored", False
 
 
 def _stored_candidates(objects: Objects, release: HelmRelease) -> Iterable[KubernetesObject]:
@@ -84,13 +104,26 @@ def _names(manifest: JsonObject, identity: Identity, release: HelmRelease) -> bo
     return is_alike and identity.namespace in ("", namespace)
 
 
+def _removed_by_upgrade(release: HelmRelease, steps: list[Step], record: JsonObject) -> list[Step]:
+    """The missing objects that the present revision lacks. A rollback with Helm 3 fails if one of them exists."""
+    if (manifests := manifests_of(record)) is None:
+        return []
+    missing = (
+        step for step in steps if step.action is Action.CREATE and not revision_of(step.stored) and not step.owners
+    )
+    return [step for step in missing if not any(_names(obj, step.identity, release) for obj in manifests)]
+
+
 def _hold_back(release: HelmRelease, steps: list[Step], added: list[Addition]) -> None:
-    why = f"it belongs to the Helm release {release.name}, which can only go back as a whole"
     for step in steps:
         if step.action is Action.OVERWRITE or (step.action is Action.CREATE and revision_of(step.stored)):
-            step.action, step.why, step.is_expected = Action.CONFLICT, why, False
+            _hold_back_step(release, step)
     for addition in added:
-        addition.is_pruned, addition.why = False, why
+        addition.is_pruned, addition.why = False, _ONLY_WHOLE.format(release.name)
+
+
+def _hold_back_step(release: HelmRelease, step: Step) -> None:
+    step.action, step.why, step.is_expected = Action.CONFLICT, _ONLY_WHOLE.format(release.name), False
 
 
 def _advice(release: HelmRelease, stored: list[JsonObject], present: list[JsonObject], helm_options: Command) -> str:
@@ -99,7 +132,7 @@ def _advice(release: HelmRelease, stored: list[JsonObject], present: list[JsonOb
     deployed = [record for record in stored if text(record, "metadata", "labels", "status") == "deployed"] or stored
     revision, manifests = revision_of(deployed[-1]), manifests_of(deployed[-1])
     if not any(revision_of(record) == revision and manifests_of(record) == manifests for record in present):
-        return "no longer has the revision of the backup; select all of it, with --prune and --overwrite"
+        return f"no longer has the revision of the backup; {_SELECT_ALL}"
     rollback = suggest(ROUTINE, "helm rollback {} {} -n {}{}", release.name, revision, release.namespace, helm_options)
     lost = sorted(_with_data(manifests_of(present[-1])) - _with_data(manifests))
     warning = f"first save the data of {', '.join(lost)}, which a rollback deletes, and then " if lost else ""

@@ -13,8 +13,9 @@ from contextlib import suppress
 
 from backstay import errors
 from backstay.kube.api_server import ApiServer, Endpoint, Served
-from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.api_server.client import ONLY_METADATA, TypeUnavailable
 from backstay.kube.export.references import Reference, definition_of
+from backstay.kube.finalizers import is_terminating
 from backstay.kube.resources import Resource
 from backstay.kube.restore.steps import Action, Step
 from backstay.kube.safe_access import mappings, text
@@ -34,6 +35,7 @@ class Living:
         self._served = served
         self.namespace = namespace
         self._lists: dict[_Type, dict[_Name, JsonObject]] = {}
+        self._names: dict[_Type, set[_Name] | None] = {}
         self._single: dict[str, JsonObject | None] = {}
         self._failures: dict[_Type, TypeUnavailable] = {}
         self._failed_reads: Counter[_Type] = Counter()
@@ -120,6 +122,19 @@ class Living:
         """Whether the cluster has an object of this name that the user may read."""
         return bool(self.referred(Reference(resource.group, resource.kind, namespace, name)))
 
+    def lacks(self, reference: Reference) -> bool:
+        """Whether an object of any namespace is known to be missing or Terminating. Lists only metadata, once for each type."""
+        key = reference.group, reference.kind
+        if key not in self._names:
+            self._names[key] = None
+            with suppress(errors.ApiForbidden, TypeUnavailable):
+                endpoint = self._served.in_any_version(*key)
+                listed = self._api.collection(endpoint.path(), accept=ONLY_METADATA) if endpoint is not None else []
+                whole = (obj["metadata"] for obj in listed if not is_terminating(obj))
+                self._names[key] = {(metadata.get("namespace", ""), metadata["name"]) for metadata in whole}
+        names = self._names[key]
+        return names is not None and (reference.namespace, reference.name) not in names
+
     def has_anywhere(self, resource: Resource, name: str) -> bool:
         """Like `has`, in any namespace that is restored."""
         if self.namespace is not None or not resource.namespaced:
@@ -147,6 +162,7 @@ class Living:
     def forget(self) -> None:
         """Clear the cache, so that every object is read again."""
         self._lists.clear()
+        self._names.clear()
         self._single.clear()
         self._failures.clear()
         self._failed_reads.clear()

@@ -5,7 +5,6 @@ A server-side dry run cannot replace this plan: the server answers 404 for every
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Set
 from contextlib import suppress
 
@@ -36,7 +35,7 @@ from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.objects.existence import Names
 from backstay.kube.patches.patcher import Patcher
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.blocked_steps import hold_back_blocked
+from backstay.kube.restore.blocked_steps import drop_surplus_pods, hold_back_blocked
 from backstay.kube.restore.conflicts import (
     Verdict,
     differences,
@@ -60,6 +59,7 @@ from backstay.kube.restore.service_addresses import Addresses, without
 from backstay.kube.restore.step_patches import StepPatches
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
 from backstay.kube.restore.storage_steps import StorageSteps
+from backstay.kube.restore.stuck_deletions import report_if_stuck
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.kube.volume_snapshots import (
@@ -151,7 +151,7 @@ class Planner:
         self._settle_exclusions(plan)
         self._settle_unreadable(plan)
         hold_back_blocked(plan)
-        self._drop_surplus_pods(plan)
+        drop_surplus_pods(plan)
         plan.warnings += [*self._patcher.warnings(), *self._services_without_pods(plan)]
         for step in plan.steps:
             self._settle_links(step)
@@ -395,6 +395,7 @@ class Planner:
             step.action, step.why, step.fields = Verdict(Action.KEEP)
         if (deletion := pending_deletion(living)) is not None:
             step.held = str(deletion)
+            report_if_stuck(step, self._living)
         step.was_missing = step.action is Action.CREATE
         if step.was_missing and (why := self._storage.why_without_data(step)):
             step.action, step.why, step.is_expected = Action.LEAVE, why, False
@@ -420,7 +421,10 @@ class Planner:
         elif why is Left.DATA:
             # While its claim exists, nobody has told the storage to delete the data.
             claim = claim_of(step.stored, self._living.referred)
-            step.why, step.is_expected = "its policy is Delete, so the storage deletes the disk with its claim", False
+            step.why, step.is_expected = (
+                "its policy is Delete, so the storage is told to delete the disk with its claim",
+                False,
+            )
             if step.was_missing and not is_gone(claim):
                 self._compare(step)
         elif reason := self._why_not_needed(step):
@@ -541,18 +545,6 @@ class Planner:
             if child := next(children, None):
                 step.problem = f"it may own {child}, which cannot be decoded; its operator would make a new one"
                 step.cause = Cause.OTHER_STEP
-
-    def _drop_surplus_pods(self, plan: Plan) -> None:
-        """Do not expect more Pods than a patched workload has replicas."""
-        expected = Counter[Reference]()
-        for pod in plan.steps:
-            workload = self._steps.get(pod.workload) if pod.workload is not None and pod.is_expected else None
-            if workload is not None and workload.is_patched:
-                expected[workload.reference] += 1
-                replicas = mapping(workload.stored, "spec").get("replicas")
-                if isinstance(replicas, int) and expected[workload.reference] > replicas:
-                    pod.why, pod.is_expected = "a patch gives its workload fewer replicas", False
-                    pod.remedy = "scale the workload up"
 
     def _is_excluded(self, reference: Reference) -> bool:
         found = self.stored(reference)

@@ -7,12 +7,13 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import READ_ONLY, Command, advice, fragment, suggest
+from backstay.errors.suggest import READ_ONLY, Command, advice, arguments, fragment, suggest
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
-from backstay.kube.export.references import FIRST_NAMESPACE
+from backstay.kube.export.references import FIRST_NAMESPACE, Reference
 from backstay.kube.history.accidents import EarlierChanges
+from backstay.kube.history.whole_state import LostObjects
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.access_review import require_rights
@@ -26,11 +27,12 @@ from backstay.kube.restore.executor import carry_out
 from backstay.kube.restore.helm_releases import keep_releases_whole
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.object_writer import Writer
+from backstay.kube.restore.other_losses import absent_objects, is_missed, naming
 from backstay.kube.restore.patch_review import PatchReview
 from backstay.kube.restore.planner import Planner
 from backstay.kube.restore.remedies import Remedies, name_of
 from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Action, Addition, Cause, Plan, Step
+from backstay.kube.restore.steps import Action, Addition, Cause, OtherLosses, Plan, Step
 from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone
 from backstay.kube.restore.undo_file import save_replaced
 from backstay.kube.restore.update_review import UpdateReview, lost_by_deletion
@@ -42,9 +44,9 @@ _MOST_NAMED = 10
 
 
 class Restore:
-    """Call `wait_for_namespaces`, `plan`, `prepare`, `run`, `require_success` and `require_no_doubt` in this order.
+    """Call `wait_for_namespaces`, `plan`, `prepare`, `run`, `find_other_losses`, `require_success` and `require_no_doubt`.
 
-    A dry run only plans.
+    The order matters. A dry run only plans.
     """
 
     def __init__(
@@ -175,6 +177,29 @@ class Restore:
         self._review.run(Plan(list(plan.of(Action.CONFLICT))))  # some conflicts have appeared since the plan
         return sum(step.is_as_in_source for step in plan.steps)
 
+    def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
+        """Set `plan.other_losses` to what is still missing of the `accident`, or else of the whole source.
+
+        `command` restores from the state that has these objects.
+        """
+        wanted, living = self._wanted, self._living
+        if self._is_other_cluster or wanted.copied_from or wanted.missing_in is not None or is_excerpt(self._objects):
+            return
+        planned = {step.reference for step in plan.steps}
+        try:
+            missing = [
+                obj
+                for obj in (absent_objects(self._objects, living) if accident is None else accident.objects)
+                if Reference.to(obj.identity) not in planned and not wanted.excluded.has(obj.identity)
+                if is_missed(obj, self._planner.context) and living.lacks(Reference.to(obj.identity))
+            ]
+        except errors.BackstayError as problem:  # the report of the restore matters more
+            plan.why_unsearched = str(problem)
+            return
+        if missing:
+            command = fragment("{} {}", command, arguments(naming(missing)))
+            plan.other_losses = OtherLosses(objects=missing, command=command, is_same_accident=accident is not None)
+
     def require_success(self, plan: Plan) -> None:
         """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source."""
         failed = sorted((step for step in plan.steps if step.problem), key=lambda step: step.cause is Cause.OTHER_STEP)
@@ -224,7 +249,7 @@ class Restore:
 
     def _remedy(self, step: Step) -> str:
         """What to do about one object that the server refuses; empty if nothing is known beyond the server's message."""
-        if step.remedy and step.cause is None:
+        if step.remedy and step.cause in (None, Cause.IN_USE):
             return advice("{}: {}", _name(step), step.remedy)
         if step.cause is Cause.DELETION:
             return advice(errors.NAMESPACE_ENDING.next_step)

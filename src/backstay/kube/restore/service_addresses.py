@@ -1,4 +1,4 @@
-"""Addresses and node ports of Services that other Services have taken since the backup.
+"""The addresses and node ports of Services: those that others have taken since the backup, and those that a restore has changed.
 
 The API server assigns an address unless somebody requests one. An assigned address can be replaced by another. A requested address
 may be in firewalls and load balancers, so the restore does not replace it: the user has to decide.
@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from backstay.kube.export.strip_by_kind import requested_addresses
 from backstay.kube.safe_access import mapping, mappings, text
-from backstay.kube.values import JsonObject
+from backstay.kube.values import Identity, JsonObject
 
 
 class Taken(NamedTuple):
@@ -24,6 +24,17 @@ class Taken(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.field} {self.value} belongs to {self.holder}"
+
+
+class AddressChange(NamedTuple):
+    """An address that an object had in the source, and the one that it has `now`, which is empty if it has none yet."""
+
+    field: str
+    before: str
+    now: str
+
+    def __str__(self) -> str:
+        return f"{self.field} {self.before} -> {self.now or 'none yet'}"
 
 
 class Addresses:
@@ -44,6 +55,27 @@ class Addresses:
             for field, value in _addresses(service)
             if (holder := self._holders.get((field, value)))
         ]
+
+
+def changed_addresses(identity: Identity, stored: JsonObject, living: JsonObject) -> list[AddressChange]:
+    """How the addresses of a Service, an Ingress or a Gateway differ from the source. Empty for other objects."""
+    if identity.kind not in ("Service", "Ingress", "Gateway"):
+        return []
+    before, now = _by_field(stored), _by_field(living)
+    return [
+        AddressChange(field, ", ".join(sorted(old)), ", ".join(sorted(now.get(field, ()))))
+        for field, old in before.items()
+        if not old <= now.get(field, set())
+    ]
+
+
+def _by_field(obj: JsonObject) -> dict[str, set[str]]:
+    entries = (*mappings(obj, "status", "loadBalancer", "ingress"), *mappings(obj, "status", "addresses"))
+    external = filter(None, (text(entry, name) for entry in entries for name in ("ip", "hostname", "value")))
+    found: dict[str, set[str]] = {}
+    for field, value in (*_addresses(obj), *(("external address", address) for address in external)):
+        found.setdefault(field, set()).add(value)
+    return found
 
 
 def without(service: JsonObject, fields: Iterable[str]) -> JsonObject:

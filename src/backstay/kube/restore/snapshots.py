@@ -25,7 +25,7 @@ from backstay.kube.volume_snapshots import (
 )
 
 NEVER_TAKEN = "the backup was made before the storage had taken this snapshot"
-NOT_RETAINED = "its deletionPolicy is Delete, so the storage deletes the snapshot with its VolumeSnapshot"
+NOT_RETAINED = "its deletionPolicy is Delete, so the storage is told to delete the snapshot with its VolumeSnapshot"
 
 
 class Binding(NamedTuple):

@@ -13,8 +13,10 @@ from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import Reference
 from backstay.kube.finalizers import is_gone
+from backstay.kube.restore.service_addresses import AddressChange, changed_addresses
 from backstay.kube.restore.volumes import Data, Fate
-from backstay.kube.values import Identity, JsonObject
+from backstay.kube.safe_access import text
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 _ADDRESS = re.compile(r"clusterIP|[nN]odePort")
 
@@ -69,6 +71,8 @@ class Cause(Enum):
     """The object needs one that the cluster lacks and the user has excluded."""
     SCALE_DOWN = auto()
     """With fewer replicas, the StatefulSet's controller would delete claims."""
+    IN_USE = auto()
+    """The deletion of the cluster's object cannot end, because another object uses it."""
     OTHER_STEP = auto()
     """The object waits for another one, which has a problem."""
 
@@ -158,7 +162,22 @@ class Step:
     @property
     def is_as_in_source(self) -> bool:
         """Whether the restore has written the object, and neither its fields nor its data differ from the patched source."""
-        return self.is_done and self.has_old_data and not (self.fields or self.problem or self.adaptation)
+        return (
+            self.is_done
+            and self.has_old_data
+            and not (self.fields or self.problem or self.adaptation or self.new_addresses)
+        )
+
+    @property
+    def new_addresses(self) -> list[AddressChange]:
+        """The addresses of the source that an object has lost, because it was created again."""
+        if (
+            not self.living
+            or self.problem
+            or text(self.living, "metadata", "uid") == text(self.stored, "metadata", "uid")
+        ):
+            return []
+        return changed_addresses(self.identity, self.stored, self.living)
 
     @property
     def has_old_data(self) -> bool:
@@ -233,12 +252,24 @@ class Lack(NamedTuple):
     remedy: str
 
 
+class OtherLosses(NamedTuple):
+    """Missing objects outside the selection, and the command that restores them."""
+
+    objects: list[KubernetesObject]
+    command: str
+    is_same_accident: bool
+    """False if no history tells when they were deleted."""
+
+
 @dataclass(slots=True)
 class Plan:
     """All steps, in the order of their types."""
 
     steps: list[Step]
     lacks: list[Lack] = field(default_factory=list)
+    other_losses: OtherLosses | None = None
+    why_unsearched: str = ""
+    """Why the `other_losses` are unknown."""
     takes_over_disks: bool = False
     """Whether this cluster gets disks that another cluster has used."""
     added: list[Addition] = field(default_factory=list)

@@ -12,7 +12,7 @@ from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.kube.api_server import Served
 from backstay.kube.api_server.client import TypeUnavailable
-from backstay.kube.disks import claim_named_by, is_same_disk
+from backstay.kube.disks import claim_named_by, is_same_disk, where_data_may_lie
 from backstay.kube.export import Left
 from backstay.kube.export.references import Reference, content_reference, data_source_of
 from backstay.kube.finalizers import is_gone, is_terminating
@@ -179,8 +179,10 @@ class StorageSteps:
             return
         claim = Reference("", "PersistentVolumeClaim", *(claim_named_by(step.stored) or ("", "")))
         if claim not in planned and self._stored(claim) is not None and self._living.referred(claim) is None:
-            deletes = "deletes" if step.living else "has deleted"
-            step.problem = f"its policy is Delete and its claim is gone, so the storage {deletes} the data"
+            step.problem = (
+                "its policy is Delete and its claim is gone, so the storage was told to delete the data; "
+                + where_data_may_lie(step.stored)
+            )
 
     def _check_content(self, step: Step) -> str:
         """Why a missing content is not restored. While its snapshot exists, nobody has told the storage to delete the data."""

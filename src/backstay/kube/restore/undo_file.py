@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
+from contextlib import suppress
 from pathlib import Path
 
 from backstay.durable import Disk, durable_file
 from backstay.durable.atomic_write import make_directories
 from backstay.durable.os_errors import translated
+from backstay.errors import BackstayError
 from backstay.kube.crds import resources_of
 from backstay.kube.export.references import FIRST_NAMESPACE, Reference, needs
 from backstay.kube.keys import Layout
@@ -14,7 +17,13 @@ from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import encode_excerpt
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.steps import Plan
+from backstay.kube.safe_access import text
 from backstay.kube.values import JsonObject
+from backstay.sources.open import open_direct
+from backstay.sources.selection import Selection
+
+RESTORE_DIRECTORY = "kube-restore"
+"""The folder of the state directory in which restores keep their files. The name of an undo file is its time."""
 
 
 def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk: Disk) -> None:
@@ -34,3 +43,18 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
         make_directories(disk, file.parent, 0o700)
     with durable_file(disk, file) as written:
         written.write([encode_excerpt(by_key)])
+
+
+def replaced_versions(directory: Path) -> set[tuple[str, str]]:
+    """The uid and the resourceVersion of each object in the readable undo files of `directory`."""
+    found = set()
+    with suppress(BackstayError, OSError, ValueError):
+        for file in sorted(directory.glob("[0-9]*.db"), reverse=True):
+            with open_direct(str(file)) as source:
+                saved = [json.loads(item.value) for item in source.items(Selection(b"/"))]
+            found |= {
+                (text(obj, "metadata", "uid"), text(obj, "metadata", "resourceVersion"))
+                for obj in saved
+                if text(obj, "kind") != "CustomResourceDefinition"  # it may be there only to explain another object
+            }
+    return found

@@ -1,7 +1,7 @@
 """Finds out which claims can get their old disks in the target cluster, and makes the patches that free their PersistentVolumes.
 
 A volume with the policy `Retain` outlives its claim. It stays `Released`, with the uid of the deleted claim, until somebody removes
-that uid; then a new claim of the same name gets the volume. With the policy `Delete`, the storage deletes the data with the claim.
+that uid; then a new claim of the same name gets the volume. With the policy `Delete`, the storage is told to delete the data.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Fate(Enum):
         "gets its old data back if the storage still has the disk; its volume comes from the other cluster",
     )
     SNAPSHOT = Data.OLD, "stands for its old snapshot on the storage again"
-    DELETED = Data.EMPTY, "the storage deleted the data"
+    DELETED = Data.EMPTY, "the reclaim policy has told the storage to delete its old disk"
     TAKEN = Data.EMPTY, "another claim has its volume now"
     REPLACED = Data.EMPTY, "the volume of that name has another disk now"
     UNKNOWN = Data.EMPTY, "neither the cluster nor the backup has its volume"

@@ -17,21 +17,18 @@ from backstay.cli.commands.kube.state_read import StateRead
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import implied_source
-from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import printable
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import Command, arguments, fragment, options
-from backstay.resolve.sources import find_repository
 from backstay.text.plural import counted
 
 if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
     from backstay.kube.compare import Change
     from backstay.kube.export.lost import Lost, NotListed
-    from backstay.kube.history.losses import Scope
     from backstay.kube.objects.revision_times import Moments
-    from backstay.kube.values import Identity, JsonObject, KubernetesObject
+    from backstay.kube.values import Identity
 
 
 _LIVE = "live"
@@ -72,7 +69,8 @@ def lost(
 
     A Terminating object counts as deleted; one that controllers create, or a finished Job, only if you name it or its type. If
     --from is a repository and --to is `live`, the old state is the one before the latest
-    deletion of objects, or before the latest change of an object that you name. --at chooses another old state.
+    deletion of objects, or before the latest change of an object that you name. etcd's own history is searched too. --at chooses
+    another old state.
 
     The exit status is 3 if objects were deleted, changed, or created again
     with different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the given
@@ -80,12 +78,13 @@ def lost(
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """
+    from backstay.cli.commands.kube.state_choice import StateFinder
     from backstay.cli.output import object_changes as render
     from backstay.kube.cluster_uid import why_other_cluster
     from backstay.kube.compare import Change
     from backstay.kube.export.deletion_times import deletions
     from backstay.kube.export.lost import lost
-    from backstay.kube.history.losses import Scope
+    from backstay.kube.history.losses import Scope, present_in
 
     first = implied_source(kube.sources, call.reporting, "--from") if first is None else first
     typed = kube
@@ -93,19 +92,22 @@ def lost(
     colours = wants_colours()
     deleted: dict[bytes, Identity] = {}
     found: list[tuple[bytes, list[str], dict[str, Plain]]] = []
-    if last == _LIVE and to_revision is None and find_repository(first, kube.sources.access) is not None:
+    finder = StateFinder(call, kube, first)
+    state = finder.as_typed()
+    if last == _LIVE and to_revision is None and finder.has_choice:
         requests = requests_of(types)
         named = tuple((word, name) for word, name in requests if name)
-        kube = _before_loss(
-            kube, first, Scope(requests=requests, namespace=namespace, overwritten=named), call.reporting
-        )
+        scope = Scope(requests=requests, namespace=namespace, overwritten=named)
+        with replace(kube, sources=replace(finder.kube.sources, cluster="")).open(_LIVE, call.reporting, at="") as live:
+            state = finder.for_comparison(scope, present_in(live))
+    first, kube = state.source, state.kube
     at_second = str(to_revision) if to_revision else None
     with (
         HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets,
         kube.both(first, last, call.reporting, at_second=at_second) as (before, after),
     ):
         doubt = why_other_cluster(before, after) if last == _LIVE else ""
-        restore = StateRead(first, before, typed).restore
+        restore = StateRead(first, before, typed, kube.sources.at).restore
         resources, names = compared(types, before, after, namespace)
         answer = lost(before, after, resources=resources, namespace=namespace, names=names)
         for change in awaited(answer.changes, call.reporting, "comparing"):
@@ -139,6 +141,7 @@ def lost(
                 ],
                 "counts": {kind.value: counts[kind] for kind in Change},
                 "at": kube.sources.at,
+                "gap": state.gap,
                 "restored": answer.restored,
                 "by_itself": answer.by_itself,
                 "not_listed": [_not_listed_plain(entry) for entry in answer.not_listed],
@@ -158,25 +161,6 @@ def _when(deleted: Moments | None) -> str:
     if deleted is None or not any(deleted):
         return ""
     return f"  deleted at or before {deleted.before}" if deleted.before else f"  deleted after {deleted.after}"
-
-
-def _before_loss(kube: KubeSettings, repository: str, scope: Scope, reporting: Reporting) -> KubeSettings:
-    from backstay.cli.commands.kube.state_choice import use_state, warn_of_other_states
-
-    with kube.state_search(repository, reporting) as search:
-        if search is None:
-            return kube
-        with replace(kube, sources=replace(kube.sources, cluster="")).open(_LIVE, reporting, at="") as live:
-            versions = {head.key: head.mod_revision for head in live.heads()}
-
-            def present(obj: KubernetesObject) -> JsonObject | None:
-                now = obj if versions.get(obj.key) == obj.mod_revision else live.read(obj.key)
-                return None if now is None else now.json or {}
-
-            with reporting.waiting("looking for the last accident"):
-                choice = search.choose(scope, present)
-    warn_of_other_states(choice, reporting)
-    return use_state(kube, choice.likely, reporting)
 
 
 def _restoring(

@@ -12,7 +12,7 @@ for other sources, the revision.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -32,7 +32,6 @@ from backstay.text.values import Revision
 if TYPE_CHECKING:
     from backstay.kube.encryption import Decryption
     from backstay.kube.objects import Objects, Settings
-    from backstay.resolve.last_whole_state import StateSearch
 
 KUBERNETES = "Kubernetes"
 
@@ -59,7 +58,7 @@ class KubeSettings:
         revision = self.revision if at is None else 0
         if wanted.isdigit() and not has_several_backups(source, self.sources.access):
             wanted, revision = "", int(wanted)
-        settings = self._settings(revision)
+        settings = self.settings(revision)
         try:
             with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
                 yield objects
@@ -70,13 +69,8 @@ class KubeSettings:
                 )
             raise
 
-    def state_search(self, source: str, reporting: Reporting) -> AbstractContextManager[StateSearch | None]:
-        """The search for a state; None if `source` is not a repository, or if the user has chosen a state."""
-        from backstay.resolve.last_whole_state import state_search
-
-        return state_search(self.sources, source, self._settings(self.revision), reporting, self.store_keys)
-
-    def _settings(self, revision: int) -> Settings:
+    def settings(self, revision: int = 0) -> Settings:
+        """How the objects are decoded. Raises `ENCRYPTION_CONFIG_INVALID`."""
         from backstay.kube.objects import Settings
         from backstay.kube.release import Release
 

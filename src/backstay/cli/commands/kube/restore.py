@@ -31,11 +31,8 @@ from backstay.text.values import duration_seconds
 
 if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
-    from backstay.kube.history.losses import Present, Scope
     from backstay.kube.restore.steps import Plan
-    from backstay.resolve.last_whole_state import WholeState
 
-_UNDO = "kube-restore"
 _NAMESPACE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _CLAIMS = "persistentvolumeclaims"
 
@@ -126,19 +123,21 @@ def command(
     or deleted is saved first, in the state directory.
 
     In a repository, the command reads the state before the latest deletion of objects that you ask for, or before the latest change
-    of those to overwrite. If that passes over newer backups because of objects that you did not name, or if an object was
+    of those to overwrite. It also searches the history of the running etcd, which it saves first.
+    If that state passes over newer backups because of objects that you did not name, or if an object was
     deleted twice, it asks. --at chooses a state. You can rerun an interrupted restore.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """
     from backstay.cli.commands.kube.restore_report import (
         needs_second_command,
+        other_losses_text,
         plan_text,
         question,
         result_text,
         warnings_of,
     )
-    from backstay.cli.commands.kube.state_choice import use_state
+    from backstay.cli.commands.kube.state_choice import StateFinder
     from backstay.cli.output.tables import printable
     from backstay.kube.api_server import Served, read_access
     from backstay.kube.api_server.watchdog import WatchedApiServer
@@ -149,6 +148,7 @@ def command(
     from backstay.kube.restore.restore import Restore
     from backstay.kube.restore.selection import Wanted
     from backstay.kube.restore.steps import Action
+    from backstay.kube.restore.undo_file import RESTORE_DIRECTORY
 
     try:
         labels = read_label_selector(selector) if selector else None
@@ -165,9 +165,16 @@ def command(
         api = opened.enter_context(WatchedApiServer(access, call.environment))
         with call.reporting.waiting("asking the API server"):
             api.require_answer()
-        living = Living(api, Served(api), namespace)
-        typed, earlier = kube, None
-        if missing_in is None:
+        served = Served(api)
+        served.require_cluster()
+        living = Living(api, served, namespace)
+        target = _cluster_options(kubeconfig, "--context", context)
+        typed, finder = kube, StateFinder(call, kube, source, target)
+        if missing_in is not None:
+            choice = finder.as_typed()
+        elif into_other_cluster or to_namespace is not None:
+            choice = finder.newest()
+        else:
             scope = Scope(
                 requests=requests_of(words),
                 namespace=namespace,
@@ -176,19 +183,18 @@ def command(
                 prunes=prune,
                 excluded=requests_of(exclude),
             )
-            is_elsewhere = into_other_cluster or to_namespace is not None
-            found = _find_state(kube, source, None if is_elsewhere else scope, living.present, call)
-            if found is not None:
-                kube, earlier = use_state(kube, found, call.reporting), found.earlier
+            choice = finder.for_restore(scope, living.present)
+        source, kube, found = choice.source, choice.kube, choice.found
         objects, later = opened.enter_context(kube.with_other(source, missing_in, call.reporting))
-        state = StateRead(source, objects, typed)
+        state = StateRead(source, objects, typed, kube.sources.at)
         heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
         head: dict[str, Plain] = {
             "revision": int(objects.revision),
             "at": kube.sources.at,
             "server": access.server,
             "context": access.context,
-            "warnings": [],
+            "warnings": [*choice.warnings],
+            "gap": choice.gap,
             "undo": "",
         }
         excluded = excluded_by(exclude, objects, namespace, living.has_anywhere)
@@ -218,7 +224,6 @@ def command(
             ),
             with_volumes=with_volumes,
         )
-        target = _cluster_options(kubeconfig, "--context", context)
         if into_other_cluster:
             target = fragment("{} --into-other-cluster", target)
         if with_volumes:
@@ -227,7 +232,7 @@ def command(
         reminding.enter_context(state.named_in_advice())
         restore = Restore(
             api, objects, wanted, overwrite=single | whole_types, wait_seconds=duration_seconds(wait),
-            is_other_cluster=into_other_cluster, prunes=prune, earlier=earlier,
+            is_other_cluster=into_other_cluster, prunes=prune, earlier=found.earlier if found else None,
             command=fragment("{}{}", state.restore, target), helm_options=_cluster_options(kubeconfig, "--kube-context", context),
         )  # fmt: skip
         if not call.dry_run:
@@ -253,7 +258,7 @@ def command(
                 "from a backup of your storage"
             )
         warnings = list(warnings_of(plan, copy))
-        head["warnings"] = [*warnings]
+        head["warnings"] = [*choice.warnings, *warnings]
         for warning in warnings:
             call.reporting.warn(printable(warning))
         if call.dry_run:
@@ -267,7 +272,7 @@ def command(
         if count or plan.pruned:
             show_text(lambda: wrapped_lines(f"{plan_text(plan)}\n\n{printable(heading)}"), err=True)
             call.confirm(wrapped_lines(question(plan)))
-        undo_file = kube.sources.access.state_directory / _UNDO / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
+        undo_file = kube.sources.access.state_directory / RESTORE_DIRECTORY / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
         restore.prepare(plan, undo_file)
         head["undo"] = undo = _undo_command(plan, undo_file, kubeconfig, context)
         if undo:
@@ -283,8 +288,16 @@ def command(
                 why="some objects are not restored yet",
                 next_step="run the same command again to restore the others",
             ) from None
+        with call.reporting.waiting("looking for other missing objects"):
+            accident = found.whole_accident if found else None
+            restore.find_other_losses(
+                plan, accident, fragment("{}{}", state.restore_at(accident.at if accident else ""), target)
+            )
         way_back = f"\n\nTo put back what was replaced or deleted:\n  {undo}" if undo else ""
-        call.show(_plain(plan, head, is_verified=True), lambda: wrapped_lines(result_text(plan, whole)) + way_back)
+        call.show(
+            _plain(plan, head, is_verified=True),
+            lambda: wrapped_lines(result_text(plan, whole)) + other_losses_text(plan) + way_back,
+        )
         restore.require_success(plan)
         reminding.close()
         restore.require_no_doubt(plan)
@@ -310,22 +323,6 @@ def _refuse_contradictions(
         )
 
 
-def _find_state(
-    kube: KubeSettings, source: str, scope: Scope | None, present: Present, call: Call
-) -> WholeState | None:
-    """The state of a repository before the last accident in `scope`, or its newest one. None if there is no choice to make."""
-    from backstay.cli.commands.kube.state_choice import ask_for_state
-
-    with kube.state_search(source, call.reporting) as search:
-        if search is None:
-            return None
-        if scope is None:
-            return search.newest()
-        with call.reporting.waiting("looking for the last accident"):
-            choice = search.choose(scope, present)
-    return ask_for_state(choice, call)
-
-
 def _cluster_options(kubeconfig: Path | None, context_option: str, context: str) -> Command:
     """The options with which another command reaches the same cluster."""
     file = options("--kubeconfig", [kubeconfig] if kubeconfig else [])
@@ -349,7 +346,13 @@ def _undo_command(plan: Plan, file: Path, kubeconfig: Path | None, context: str)
 
 
 def _plain(plan: Plan, head: dict[str, Plain], *, is_verified: bool) -> dict[str, Plain]:
-    from backstay.cli.commands.kube.restore_report import added_plain, lacks_plain, plan_plain
+    from backstay.cli.commands.kube.restore_report import added_plain, lacks_plain, other_losses_plain, plan_plain
 
     objects = plan_plain(plan, is_verified=is_verified)
-    return {**head, "objects": objects, "added": added_plain(plan), "lacks": lacks_plain(plan)}
+    return {
+        **head,
+        "objects": objects,
+        "added": added_plain(plan),
+        "lacks": lacks_plain(plan),
+        "stillMissing": other_losses_plain(plan),
+    }

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from backstay.cli.commands.kube.field_changes import field_lines, without_secrets
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.object_changes import value_text
 from backstay.cli.output.tables import printable
 from backstay.kube.compare import MISSING, FieldChange
@@ -17,6 +18,7 @@ from backstay.kube.gitops import gitops_tool
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
+from backstay.kube.restore.other_losses import summary
 from backstay.kube.restore.steps import Action, Addition, Cause, Outcome, Plan, Step
 from backstay.kube.restore.update_review import lost_by_deletion
 from backstay.kube.restore.volumes import Fate
@@ -166,7 +168,37 @@ def result_text(plan: Plan, whole: int) -> str:
             for reference in step.former_uids
             if uids.get(reference)
         ]
-    return "\n".join([*lines, *added, *_unretained(plan), *_omissions(plan)])
+    return "\n".join([*lines, *added, *_unretained(plan), *_omissions(plan), *_new_addresses(plan)])
+
+
+def other_losses_text(plan: Plan) -> str:
+    """The end of the result: what is missing outside the selection, and one command for all of it."""
+    if plan.why_unsearched:
+        return wrapped_lines(f"\n\nUNKNOWN  whether other objects are missing: {printable(plan.why_unsearched)}")
+    if (losses := plan.other_losses) is None:
+        return ""
+    when = "in the same accident" if losses.is_same_accident else "since this state"
+    names = wrapped_lines(f"  {printable(summary(losses.objects))}")
+    return f"\n\nSTILL MISSING  deleted {when}, and not selected\n{names}\nTo restore that too:\n  {losses.command}"
+
+
+def other_losses_plain(plan: Plan) -> Plain:
+    """What is missing outside the selection, as data."""
+    if (losses := plan.other_losses) is None:
+        return None
+    names: list[Plain] = [
+        {"resource": identity.group_resource, "namespace": identity.namespace, "name": identity.name}
+        for identity in (obj.identity for obj in losses.objects)
+    ]
+    return {"objects": names, "sameAccident": losses.is_same_accident, "remedy": losses.command}
+
+
+def _new_addresses(plan: Plan) -> Iterator[str]:
+    if moved := [step for step in plan.steps if step.new_addresses]:
+        yield from ("", "NEW ADDRESS  DNS records and firewalls may still have the old one")
+        for step in moved[:_MOST_LISTED]:
+            yield f"  {_title(step)}  {printable('; '.join(map(str, step.new_addresses)))}"
+        yield from _unlisted(moved)
 
 
 def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
@@ -245,6 +277,7 @@ def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
             "adaptation": step.adaptation,
             "remedy": step.remedy,
             "unretained": step.unretained,
+            "newAddresses": [change._asdict() for change in step.new_addresses],
             "formerUids": [str(uid) for uid in step.former_uids],
         }
         for step in plan.steps

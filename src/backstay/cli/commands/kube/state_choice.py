@@ -1,28 +1,196 @@
-"""Tells the user which state of a repository `kube lost` and `kube restore` read, or asks if several are possible."""
+"""Finds the state that `kube lost` and `kube restore` read, and says what it lacks. Asks if several are possible."""
 
 from __future__ import annotations
 
 import sys
-from dataclasses import replace
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from pathlib import Path
 
 import click
 
 from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings
+from backstay.cli.commands.kube.state_read import restore_command, typed_connection
 from backstay.cli.context import Call
+from backstay.cli.output.backups import time_plain
+from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import printable
-from backstay.errors.suggest import fragment
-from backstay.resolve.last_whole_state import StateChoice, WholeState
+from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, arguments, fragment, options, suggest
+from backstay.kube.history.losses import Present, Scope
+from backstay.kube.history.whole_state import Gap, LostObjects, WholeState
+from backstay.kube.restore.other_losses import naming, summary
+from backstay.resolve.folders import is_folder
+from backstay.resolve.last_whole_state import StateChoice, StateSearch, state_search
+from backstay.resolve.point_in_time import file_of_opened, is_live, names_revision
+from backstay.resolve.recent_history import RecentHistory, modification_time, sources_of_cluster
+from backstay.resolve.recent_losses import state_after_file
+from backstay.resolve.sources import find_repository
+from backstay.sources.open import LIVE
+from backstay.text.times import moment_text
+from backstay.text.values import span_text
+
+_SEARCHING = "looking for the last accident"
 
 
-def use_state(kube: KubeSettings, state: WholeState, reporting: Reporting) -> KubeSettings:
-    """`kube` with --at set to `state`."""
-    reporting.note(f"using {_describe(state)}")
-    return replace(kube, sources=replace(kube.sources, at=state.at))
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChosenState:
+    """The source to open, and the options that choose its state. `found` is None if the user has named the state."""
+
+    source: str
+    kube: KubeSettings
+    found: WholeState | None = None
+    warnings: tuple[str, ...] = ()
+    gap: Plain = None
+    """The time whose changes may be missing, as data."""
 
 
-def warn_of_other_states(choice: StateChoice, reporting: Reporting) -> None:
+class StateFinder:
+    """Chooses a state of `source`. `cluster_options` make another `kube restore` reach the same cluster."""
+
+    def __init__(self, call: Call, kube: KubeSettings, source: str, cluster_options: Command = NO_COMMAND) -> None:
+        self._call, self._source, self._cluster_options = call, source, cluster_options
+        self.kube = replace(kube, sources=sources_of_cluster(kube.sources, source))
+        repository = find_repository(source, kube.sources.access)
+        self._is_folder = repository is None and source != LIVE and is_folder(source)
+        is_whole_repository = repository is not None and not repository[1]
+        self.has_choice = (is_whole_repository or self._is_folder) and not (kube.sources.at or kube.revision)
+
+    def as_typed(self) -> ChosenState:
+        """The state that the user has named."""
+        return ChosenState(source=self._source, kube=self.kube)
+
+    def newest(self) -> ChosenState:
+        """The newest stored state, unless the user has named one."""
+        if not self.has_choice or self._is_folder:
+            return self.as_typed()
+        with self._history(None) as history, self._search(history) as search:
+            return self._use(search.newest(), self._source)
+
+    def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
+        """The state before the last accident in `scope`, for a command that only reads."""
+        with self._history(present) as history:
+            choice, backup = self._choose(history, scope, present)
+        _warn_of_other_states(choice, self._call.reporting)
+        return self._use(choice.likely, backup)
+
+    def for_restore(self, scope: Scope, present: Present) -> ChosenState:
+        """The state before the last accident in `scope`, unless the user has named one. Raises `SourceUnclear`."""
+        if not self.has_choice:
+            self._secure_named_state(present)
+            return self.as_typed()
+        with self._secured_history(present) as history:
+            choice, backup = self._choose(history, scope, present)
+            states = (choice.likely, *choice.alternatives)
+            if not any(state.recent_source == str(history.secured) or state.newer for state in states):
+                history.discard()
+        return self._use(_ask_for_state(choice, self._call), backup)
+
+    def _secure_named_state(self, present: Present) -> None:
+        """`kube lost` and dry runs print the names of states that only the running etcd has."""
+        if not names_revision(self.kube.sources.at):
+            return
+        with self.kube.open(self._source, self._call.reporting) as objects:
+            if not is_live(objects):
+                return
+        with self._secured_history(present) as history:
+            if history.secured is None:
+                self._warn_of_expiry()
+
+    def _history(self, present: Present | None) -> RecentHistory:
+        return RecentHistory(self.kube.sources, self.kube.settings(), self.kube.store_keys, present)
+
+    @contextmanager
+    def _secured_history(self, present: Present) -> Iterator[RecentHistory]:
+        """The snapshot stays after an error: fetching a key or mounting a disk takes longer than etcd keeps its history."""
+        with self._history(present) as history:
+            if not self._call.dry_run:
+                history.secure(self._call.reporting)
+            try:
+                yield history
+            finally:
+                if history.secured is not None:
+                    self._call.reporting.note(
+                        f"etcd's history is saved in {history.secured}, without encryption; remove it when all is well"
+                    )
+
+    def _search(self, history: RecentHistory) -> AbstractContextManager[StateSearch]:
+        kube = self.kube
+        return state_search(kube.sources, self._source, kube.settings(), self._call.reporting, history, kube.store_keys)
+
+    def _choose(self, history: RecentHistory, scope: Scope, present: Present) -> tuple[StateChoice, str]:
+        """The possible states, and the repository or the file that they follow."""
+        backup, reporting = self._source, self._call.reporting
+        if self._is_folder:
+            with self.kube.open(backup, reporting) as objects, reporting.waiting(_SEARCHING):
+                file = file_of_opened(objects)
+                state = state_after_file(objects, modification_time(file), history, scope, present)
+            choice, backup = StateChoice(likely=state), str(file)
+        else:
+            with self._search(history) as search, reporting.waiting(_SEARCHING):
+                choice = search.choose(scope, present)
+        if any(state.recent_source == LIVE for state in (choice.likely, *choice.alternatives)):
+            self._warn_of_expiry()
+        return choice, backup
+
+    def _warn_of_expiry(self) -> None:
+        if self._is_folder:
+            file = Path(self._source, f"etcd-{self._call.now():%Y%m%dT%H%M%SZ}.db")
+            save = suggest(OWN, "sudo backstay snapshot save {}{}", file, typed_connection())
+        else:
+            cluster = options("--cluster", filter(None, [self.kube.sources.cluster]))
+            save = suggest(OWN, "sudo backstay backup {}{}{}", self._source, cluster, typed_connection())
+        self._call.reporting.warn(
+            advice(
+                "run `{}` now: only etcd has the state just before the accident, and forgets it within minutes", save
+            )
+        )
+
+    def _use(self, state: WholeState, backup: str) -> ChosenState:
+        reporting, now = self._call.reporting, self._call.now()
+        source, sources = backup, replace(self.kube.sources, at=state.at)
+        if self._is_folder:
+            source, sources = state.recent_source or backup, replace(sources, cluster="")
+        if state.at:
+            reporting.note(f"using {_describe(state)}")
+        warnings = list(self._lacks(state, backup))
+        gap: Plain = None
+        if state.gap is not None:
+            gap = {"since": time_plain(state.gap.since), "until": time_plain(state.gap.until or now)}
+            if state.accident:
+                warnings.insert(0, _gap_text(state.gap, now))
+            else:
+                reporting.note(_gap_text(state.gap, now))
+        for warning in warnings:
+            reporting.warn(warning)
+        kube = replace(self.kube, sources=sources)
+        return ChosenState(source=source, kube=kube, found=state, warnings=tuple(warnings), gap=gap)
+
+    def _lacks(self, state: WholeState, backup: str) -> Iterator[str]:
+        def restoring(lost: LostObjects) -> Command:
+            restore = restore_command(backup, lost.at, needs_etcd=True)
+            return fragment("{}{} {}", restore, self._cluster_options, arguments(naming(lost.objects)))
+
+        if (lost := state.passed_over) and lost.objects:
+            names = printable(summary(lost.objects))
+            yield advice("an earlier deletion has taken {}; if that was not intended, run `{}`", names, restoring(lost))
+        if (lost := state.newer) and lost.objects:
+            command = fragment("{}{}", restoring(lost), options("--overwrite", naming(lost.objects)))
+            names = printable(summary(lost.objects))
+            yield advice("this state lacks the last version of {}; to get it, run `{}` afterwards", names, command)
+
+
+def _gap_text(gap: Gap, now: datetime) -> str:
+    length = span_text(max((gap.until or now) - gap.since, timedelta(seconds=1)))
+    return printable(
+        f"up to {length} of changes after {moment_text(gap.since, now)} UTC may be missing, because {gap.why}"
+    )
+
+
+def _warn_of_other_states(choice: StateChoice, reporting: Reporting) -> None:
     """For a command that only reads, and so need not ask."""
     _warn_if_unsearched(choice, reporting)
     if choice.deleted_twice is not None:
@@ -30,7 +198,7 @@ def warn_of_other_states(choice: StateChoice, reporting: Reporting) -> None:
         reporting.warn("\n  ".join([f"{_question(choice)}; --at chooses one of these states:", *lines]))
 
 
-def ask_for_state(choice: StateChoice, call: Call) -> WholeState:
+def _ask_for_state(choice: StateChoice, call: Call) -> WholeState:
     """The state to restore. Raises `SourceUnclear` if nobody can answer; a dry run only warns."""
     _warn_if_unsearched(choice, call.reporting)
     lines, question = [_describe(state) for state in choice.alternatives], _question(choice)
@@ -64,9 +232,12 @@ def _warn_if_unsearched(choice: StateChoice, reporting: Reporting) -> None:
 
 def _describe(state: WholeState) -> str:
     place = f"the backup of {state.backup_time:%Y-%m-%d %H:%M:%S}Z"
-    if state.time is not None:
+    if state.recent_source:
+        place = "etcd's own history"
+    elif state.time is not None:
         place = f"the archive at {state.time:%Y-%m-%d %H:%M:%S}Z"
     elif "@" in state.at:
         place = f"the history in {place}"
-    why = f"the last state before {state.accident}" if state.accident else "the newest state"
+    last = "the last stored state" if state.gap else "the last state"
+    why = f"{last} before {state.accident}" if state.accident else "the newest state"
     return printable(f"{place} ({fragment('--at {}', state.at)}): {why}")

@@ -30,18 +30,19 @@ _CONNECTING = ("endpoints", "cacert", "cert", "key")
 
 
 class StateRead:
-    """The state `objects` of `source`. `kube` has the options as the user has typed them."""
+    """The state `objects` of `source`. `kube` has the options as the user has typed them, and `at` is the chosen state."""
 
-    def __init__(self, source: str, objects: Objects, kube: KubeSettings) -> None:
+    def __init__(self, source: str, objects: Objects, kube: KubeSettings, at: str) -> None:
         self._source, self._revision = source, kube.revision
-        self._at = self._typed_at = kube.sources.at
-        self._has_other_source = False
+        self._at, self._typed_at = at, kube.sources.at
+        self._has_other_source = at != kube.sources.at
+        self._needs_etcd = source == "live"
         if (repository := find_repository(source, kube.sources.access)) is not None:
             location, point, _ = repository
-            self._at, self._revision = name_of_opened(objects), 0
+            self._at, self._revision = name_of_opened(objects) or at, 0
+            self._has_other_source, self._needs_etcd = bool(point), not name_of_opened(objects)
             self._typed_at = point or self._typed_at
             if point:
-                self._has_other_source = True
                 self._source = location if point == source else source.removesuffix(f"@{point}")
         elif needs_choice(source):
             self._source, self._at, self._typed_at = str(file_of_opened(objects)), "", source
@@ -50,9 +51,12 @@ class StateRead:
     @property
     def restore(self) -> Command:
         """`kube restore` of this state, without a selection."""
-        line = suggest(OWN, "backstay kube restore {}", self._source)
-        state = options("--at", [self._at] if self._at else []), options("--revision", filter(None, [self._revision]))
-        return fragment("{}{}{}{}", line, *state, _typed_options(is_live=self._source == "live"))
+        return self.restore_at(self._at)
+
+    def restore_at(self, at: str) -> Command:
+        """`kube restore` of another state of the same source; of this state if `at` is empty."""
+        line = restore_command(self._source, at or self._at, needs_etcd=self._needs_etcd)
+        return fragment("{}{}", line, options("--revision", filter(None, [self._revision])))
 
     @property
     def reminder(self) -> str:
@@ -75,13 +79,21 @@ class StateRead:
             raise
 
 
-def _typed_options(*, is_live: bool) -> Command:
-    context, typed = click.get_current_context(), fragment("")
+def restore_command(source: str, at: str, *, needs_etcd: bool) -> Command:
+    """`kube restore` of a state, with the options by which this command reads it."""
+    context = click.get_current_context()
+    line = suggest(OWN, "backstay kube restore {}{}", source, options("--at", [at] if at else []))
     for name in _READING:
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             value = context.meta[TYPED][name]
             values = value if isinstance(value, tuple) else [value]
-            typed = fragment("{}{}", typed, options(f"--{name.replace('_', '-')}", values))
-    for name in _CONNECTING if is_live else ():
-        typed = fragment("{}{}", typed, options(f"--{name}", given_flags(context).get(name, ())))
+            line = fragment("{}{}", line, options(f"--{name.replace('_', '-')}", values))
+    return fragment("{}{}", line, typed_connection()) if needs_etcd else line
+
+
+def typed_connection() -> Command:
+    """The options with which the user has named an etcd."""
+    given, typed = given_flags(click.get_current_context()), fragment("")
+    for name in _CONNECTING:
+        typed = fragment("{}{}", typed, options(f"--{name}", given.get(name, ())))
     return typed

@@ -1,0 +1,78 @@
+"""Deletions that cannot end by themselves, because Kubernetes protects storage that is in use. A restore does not wait for them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from backstay import errors
+from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.export.references import Reference, owners
+from backstay.kube.finalizers import is_terminating, pending_deletion
+from backstay.kube.restore.conflicts import STILL_THERE
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.steps import Cause, Step
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import JsonObject
+from backstay.kube.volume_snapshots import GROUP
+
+_BOUND_TO = {
+    "kubernetes.io/pv-protection": ("claimRef", "", "PersistentVolumeClaim"),
+    "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection": (
+        "volumeSnapshotRef",
+        GROUP,
+        "VolumeSnapshot",
+    ),
+}
+"""For each finalizer: the field that names the object for which it waits, and the group and the kind of that object."""
+_FREE_VOLUME = (
+    "set its policy to Retain, and then remove its metadata.finalizers. The object disappears, and the data stays. "
+    "The same command then creates it again, bound as before"
+)
+_FREE_CLAIM = (
+    "first set the policy of the volume {} to Retain, or its data may be deleted with the claim. Then stop the Pods that use the "
+    "claim, and run the same command again"
+)
+_DEEPEST_OWNER = 5
+
+
+def report_if_stuck(step: Step, living: Living) -> None:
+    """Give `step` a problem and a remedy, if its object in the cluster stays Terminating until a person acts."""
+    deletion = pending_deletion(step.living)
+    for finalizer in deletion.finalizers if deletion is not None else ():
+        if finalizer in _BOUND_TO:
+            user, remedy = _bound_object(step, living, *_BOUND_TO[finalizer]), _FREE_VOLUME
+        elif finalizer == "kubernetes.io/pvc-protection":
+            user, remedy = _pod_of_claim(step, living), _FREE_CLAIM.format(text(step.living, "spec", "volumeName"))
+        else:
+            continue
+        if user is not None:
+            step.problem = f"{STILL_THERE}, and {finalizer} keeps it as long as {user} exists"
+            step.cause, step.remedy = Cause.IN_USE, remedy
+
+
+def _bound_object(step: Step, living: Living, field: str, group: str, kind: str) -> Reference | None:
+    named = mapping(step.living, "spec", field)
+    reference = Reference(group, kind, text(named, "namespace"), text(named, "name"))
+    found = living.referred(reference)
+    is_bound = text(found, "metadata", "uid") == text(named, "uid")
+    return reference if is_bound and _stays(found, step, living) else None
+
+
+def _pod_of_claim(step: Step, living: Living) -> Reference | None:
+    with suppress(errors.ApiForbidden, TypeUnavailable):
+        for pod in living.of_kind("Pod", step.identity.namespace):
+            claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in mappings(pod, "spec", "volumes"))
+            if step.identity.name in claims and text(pod, "spec", "nodeName") and _stays(pod, step, living):
+                return Reference("", "Pod", step.identity.namespace, text(pod, "metadata", "name"))
+    return None
+
+
+def _stays(obj: JsonObject | None, step: Step, living: Living, depth: int = _DEEPEST_OWNER) -> bool:
+    """Whether an object is known to exist, and is not about to go with its namespace or its owners."""
+    if not obj or is_terminating(obj) or not depth:
+        return False
+    namespace = text(obj, "metadata", "namespace")
+    if namespace and is_terminating(living.referred(Reference("", "Namespace", "", namespace))):
+        return False
+    above = [each for _, references in owners(step.identity._replace(namespace=namespace), obj) for each in references]
+    return not above or any(_stays(living.referred(owner), step, living, depth - 1) for owner in above)

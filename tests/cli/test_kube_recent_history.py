@@ -1,0 +1,220 @@
+"""`kube restore` and `kube lost` use what only the running etcd has, and a restore ends with what is still different."""
+
+from __future__ import annotations
+
+import io
+import json
+import re
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay import connect
+from backstay.cli.app import run
+from backstay.cli.context import Call
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.kubernetes.small_api_server import SmallApiServer, small_api_server
+from tests.support.kubernetes.small_cluster import HIGH, ROOT, SHOP, Json, key_of, made, put_all
+
+SETTINGS = made("ConfigMap", "settings", data={"v": "night"})
+TODAY = made("Secret", "made-today", data={"a": "Yg=="})
+PAY, LEDGER = made("Namespace", "pay"), made("ConfigMap", "ledger", namespace="pay")
+DNS = made("ConfigMap", "dns", namespace="kube-system")
+
+
+class Day:
+    """A cluster with last night's backup in the repository `near`, and two changes since."""
+
+    def __init__(
+        self, directory: Path, etcd: EtcdProcess, server: SmallApiServer, capsys: pytest.CaptureFixture[str]
+    ) -> None:
+        self.etcd, self.server, self._directory, self._capsys = etcd, server, directory, capsys
+        self.environment = {
+            "BACKSTAY_STATE_DIR": str(directory / "state"),
+            "BACKSTAY_ENDPOINTS": etcd.endpoint,
+            "KUBECONFIG": str(server.kubeconfig),
+        }
+        put_all(etcd, ROOT, SHOP, SETTINGS, PAY, LEDGER, DNS, HIGH)
+        (directory / "files").mkdir()
+        self.run("init near --new-identity key --recovery-kit kit")
+        self.run("backup near")
+        self.run("snapshot save files/night.db")
+        put_all(etcd, TODAY, {**SETTINGS, "data": {"v": "today"}})
+        self.compact()
+
+    def run(self, line: str, *statuses: int) -> Any:
+        words = shlex.split(line.removeprefix("sudo ").removeprefix("backstay "))
+        status = run([*words, "-o", "json"], self.environment)
+        out, self.said = self._capsys.readouterr()
+        assert status in (statuses or (0,)), self.said
+        return json.loads(out or "{}")
+
+    def restore(self, words: str = "near -n shop", *statuses: int) -> Any:
+        return self.run(f"kube restore {words} --wait 0s -y", *statuses)
+
+    def delete(self, *objects: Json) -> None:
+        with connect(self.etcd.endpoint) as client:
+            for each in objects:
+                client.delete(key_of(each))
+
+    def compact(self) -> None:
+        with connect(self.etcd.endpoint) as client:
+            self.etcd.etcdctl("compact", str(client.put("compact_rev_key", "")))
+
+    @property
+    def has_todays_work(self) -> bool:
+        settings = self.server.find("configmap", "settings", "shop") or {}
+        return settings.get("data") == {"v": "today"} and self.server.find("secret", "made-today", "shop") is not None
+
+    @property
+    def snapshots(self) -> list[Path]:
+        return list(self._directory.glob("state/kube-restore/etcd-*"))
+
+
+@pytest.fixture
+def day(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Iterator[Day]:
+    monkeypatch.chdir(tmp_path)
+    with (
+        EtcdProcess(peers.newest(), tmp_path / "data") as etcd,
+        small_api_server(etcd.endpoint, tmp_path / "kubeconfig") as server,
+    ):
+        yield Day(tmp_path, etcd, server, capsys)
+
+
+def command_in(text: str) -> str:
+    return str(re.findall(r"`([^`]+)`", text)[0])
+
+
+@pytest.mark.parametrize("source", ["near", "files"])
+def test_todays_work_comes_back_although_etcd_compacts_during_the_question(
+    source: str, day: Day, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    monkeypatch.setattr(Call, "confirm", lambda *_: day.compact())
+    report = day.restore(f"{source} -n shop")
+    assert day.has_todays_work and report["gap"] is None
+    assert day.restore(f"{source} -n shop")["revision"] == report["revision"]
+    assert [file.stat().st_mode & 0o777 for file in day.snapshots] == [0o600]
+
+
+def test_the_history_is_secured_even_if_the_question_is_declined_and_a_backup_follows(
+    day: Day, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
+    day.delete(SETTINGS, TODAY, SHOP)
+    assert run(["kube", "restore", "near", "-n", "shop"], day.environment) and not day.server.writes
+    day.compact()
+    day.run("backup near", 0, 3)
+    day.restore("near -n shop --identity key")
+    assert day.has_todays_work
+
+
+@pytest.mark.parametrize("line", ["kube lost --from near -n shop", "kube restore near -n shop --dry-run"])
+def test_a_command_that_changes_nothing_begins_with_the_way_to_secure_the_history(line: str, day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    report = day.run(line, 0, 3)
+    assert "made-today" in json.dumps(report) and not day.snapshots
+    day.run(command_in(next(said for said in day.said.splitlines() if '"message"' in said)), 0, 3)
+    day.compact()
+    day.restore(f"near -n shop --at {report['at']}")
+    assert day.has_todays_work
+
+
+def test_a_printed_state_that_only_etcd_has_is_secured_too(day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.restore(f"near -n shop --at {day.run('kube lost --from near', 3)['at']}")
+    assert day.has_todays_work and day.snapshots
+
+
+@pytest.mark.parametrize("obstacle", ["compacted", "another cluster", "cannot be read"])
+def test_without_the_history_the_missing_time_is_named(obstacle: str, day: Day, tmp_path: Path) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    with EtcdProcess(peers.newest(), tmp_path / "other") as other:
+        put_all(other, made("Namespace", "kube-system", metadata={"uid": "other"}))
+        if obstacle == "compacted":
+            day.compact()
+        else:
+            day.environment["BACKSTAY_ENDPOINTS"] = other.endpoint
+        report = day.restore("near -n shop" + " --user nobody" * (obstacle == "cannot be read"))
+    assert report["gap"] and "may be missing" in report["warnings"][0] and obstacle in report["warnings"][0]
+    assert day.server.find("configmap", "settings", "shop") and not day.snapshots
+
+
+def test_a_named_state_is_restored_as_it_is(day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.restore("near -n shop --at latest")
+    assert not day.has_todays_work and not day.snapshots
+
+
+def test_a_small_deletion_does_not_hide_an_earlier_one(day: Day) -> None:
+    day.delete(LEDGER, PAY)
+    day.compact()
+    day.delete(TODAY)
+    (warning,) = day.restore("near")["warnings"]
+    day.run(f"{command_in(warning)} -y")
+    assert day.has_todays_work and day.server.find("configmap", "ledger", "pay")
+
+
+def test_a_version_from_the_middle_of_the_accident_is_offered(day: Day) -> None:
+    day.delete(TODAY)
+    put_all(day.etcd, {**SETTINGS, "data": {"v": "last"}})
+    day.delete(SETTINGS, SHOP)
+    (warning,) = day.restore()["warnings"]
+    day.run(f"{command_in(warning)} -y")
+    assert (day.server.find("configmap", "settings", "shop") or {})["data"] == {"v": "last"}
+
+
+def test_a_second_run_does_not_undo_the_first(day: Day) -> None:
+    put_all(day.etcd, {**SETTINGS, "data": {"v": "bad"}}, made("ConfigMap", "unwanted"))
+    for _ in range(2):
+        day.restore("near -n shop --overwrite configmap/settings --prune")
+        assert day.has_todays_work and not day.server.find("configmap", "unwanted", "shop")
+
+
+@pytest.mark.parametrize("source", ["near", "files/night.db"])
+def test_one_command_restores_the_rest_of_the_accident_in_every_scope(source: str, day: Day) -> None:
+    day.delete(HIGH, LEDGER, SETTINGS, TODAY, SHOP, PAY, DNS)
+    rest = day.restore(f"{source} -n shop")["stillMissing"]
+    assert {each["name"] for each in rest["objects"]} == {"high", "ledger", "pay", "dns"}
+    assert rest["sameAccident"] is (source == "near")
+    day.compact()
+    assert day.run(f"{rest['remedy']} -y")["stillMissing"] is None
+    assert day.server.find("configmap", "ledger", "pay") and day.server.find("priorityclass", "high")
+
+
+def test_a_new_public_address_is_named(day: Day) -> None:
+    def front(address: str, **metadata: str) -> Json:
+        status = {"loadBalancer": {"ingress": [{"ip": address}]}}
+        return made("Service", "front", spec={"type": "LoadBalancer"}, status=status, metadata=metadata)
+
+    put_all(day.etcd, front("192.0.2.10"))
+    day.delete(front(""))
+    put_all(day.etcd, front("192.0.2.77", uid="new"))
+    (service,) = day.restore("near service/front -n shop")["objects"]
+    assert service["newAddresses"] == [{"field": "external address", "before": "192.0.2.10", "now": "192.0.2.77"}]
+
+
+CLAIM = made("PersistentVolumeClaim", "data", spec={"volumeName": "disk"})
+VOLUME = made("PersistentVolume", "disk", spec={
+    "nfs": {"server": "nas.invalid", "path": "/export/shop-data"}, "persistentVolumeReclaimPolicy": "Delete",
+    "claimRef": {name: CLAIM["metadata"][name] for name in ("namespace", "name", "uid")},
+})  # fmt: skip
+
+
+def test_the_report_says_where_the_data_of_a_deleted_volume_may_lie(day: Day) -> None:
+    put_all(day.etcd, VOLUME, CLAIM)
+    day.delete(CLAIM, VOLUME)
+    assert "archived-shop-data in nas.invalid:/export" in json.dumps(day.restore("near pvc/data -n shop"))
+
+
+@pytest.mark.parametrize(("kind", "victim"), [("pv", VOLUME), ("pvc", CLAIM)])
+def test_a_restore_does_not_wait_for_storage_that_is_in_use(kind: str, victim: Json, day: Day) -> None:
+    pod = made("Pod", "db", spec={"nodeName": "n", "volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]})
+    ending = {"deletionTimestamp": "2020-01-01T00:00:00Z", "finalizers": [f"kubernetes.io/{kind}-protection"]}
+    put_all(day.etcd, VOLUME, CLAIM, pod, {**victim, "metadata": victim["metadata"] | ending})
+    day.run(f"kube restore near {kind}/{victim['metadata']['name']} --wait 1h -y", 3)
+    assert "Retain" in day.said and not day.server.writes
