@@ -204,7 +204,7 @@ class StateSearch:
         end = self._ends[losses]
         if revision == self._timeline.facts(end.point).revision:
             return None
-        start = self._starts.get(losses, revision)
+        start = self._start_of(losses) or revision
 
         def is_near(older: int) -> bool:
             return accident.first.follows(_timed(accident.first._replace(revision=Revision(older)), end.window))
@@ -236,6 +236,9 @@ class StateSearch:
             else None,
         )
 
+    def _start_of(self, losses: Losses) -> Revision | None:
+        return self._starts.get(losses) or self._recent.start_of(losses)
+
     def _gap_after(self, losses: Losses) -> Gap | None:
         if self._recent.continues(losses):
             return None
@@ -247,7 +250,7 @@ class StateSearch:
 
     def _whole_accident(self, accident: Accident) -> LostObjects | None:
         losses = accident.first.losses
-        start = self._starts.get(losses) or self._recent.start_of(losses)
+        start = self._start_of(losses)
         if accident.first.is_in_gap or losses is not accident.last.losses or start is None:
             return None
         end = self._ends[losses]

@@ -27,7 +27,8 @@ from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.restore.undo_file import RESTORE_DIRECTORY
 from backstay.kube.safe_access import text
 from backstay.resolve.clusters import host_root, reach
-from backstay.resolve.repository_names import configured_cluster, connection_to
+from backstay.resolve.recovery.login import configured_connection
+from backstay.resolve.repository_names import configured_cluster
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
@@ -186,7 +187,7 @@ def sources_of_cluster(sources: Sources, source: str) -> Sources:
         return sources
     _, _, access = repository
     if (cluster := configured_cluster(access.named, sources.cluster)) is not None:
-        sources = replace(sources, connection=connection_to(cluster, sources.connection))
+        sources = replace(sources, connection=configured_connection(cluster, sources.connection, access.environment))
     return replace(sources, access=replace(sources.access, state_directory=access.state_directory))
 
 

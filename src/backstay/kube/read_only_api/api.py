@@ -110,7 +110,7 @@ class Api:
         if path == "/version":
             return Answer(_version(self._objects.release))
         if path == "/openapi/v3":
-            raise Failure(HTTPStatus.FORBIDDEN, access.NO_SCHEMAS)
+            return Answer({"paths": {}}, [access.NO_SCHEMAS])  # `kubectl explain` would pass over a refusal
         if path not in _PLAIN:
             raise unknown_path()
         return Answer(_PLAIN[path], media_type="text/plain")
