@@ -43,9 +43,9 @@ def test_a_break_is_told_by_every_command_until_its_hold_is_removed(cli: Reposit
     assert hold["points"] == [good]
     for command in (["list"], ["keys"], ["restore", "--to", cli.directory / "newest.db"]):
         assert cli.run(*command, cli.place) == 0
-        assert f"the backup {good} is held" in cli.err
+        assert "etcd was emptied or restored" in cli.err
     assert cli.run("status", cli.place) == 3
-    assert cli.out.index("history-break") < cli.out.index("Cluster:")
+    assert cli.out.index("WARNING") < cli.out.index("Cluster:")
     cli.json("hold", "remove", cli.place, hold["id"], "--reason", "intended")
     cli.back_up(filled(32, b"other"))
     assert cli.run("status", cli.place) == 0

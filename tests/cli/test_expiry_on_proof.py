@@ -158,9 +158,9 @@ def test_two_backups_of_one_host_at_once_leave_nothing_behind(
 def test_the_last_backup_before_a_lost_state_stays_until_a_person_releases_it(cli: RepositoryCli) -> None:
     compared, good = back_up(cli, filled(5)), back_up(cli, filled(6))
     lose_state(cli)
-    back_up(cli, filled(30, b"other"), status=3)
+    back_up(cli, filled(2, b"other"), status=3)
     newest = back_up(cli, filled(31, b"other"), status=3)
-    assert (cli.run("status", cli.place), good in cli.out) == (3, True)
+    assert (cli.run("status", cli.place, "-v"), good in cli.out) == (3, True)
     assert unproven(cli) == [good]
     assert cli.run("list", cli.place) == 0
     assert f"hold remove {cli.place} {good}" in cli.err
@@ -179,7 +179,7 @@ def test_the_backups_of_a_writer_without_state_do_not_pile_up_but_are_a_trouble(
         lose_state(cli)
     assert (unproven(cli), cli.run("status", cli.place)) == ([], 3)
     back_up(cli, filled(9), status=3)
-    back_up(cli, filled(10), status=3)
+    back_up(cli, filled(10))
     assert "state directory" not in cli.err
 
 
@@ -191,10 +191,10 @@ def test_admit_releases_what_an_earlier_host_has_left_if_the_cluster_continues_i
     back_up(cli, filled(5))
     left = back_up(cli, filled(6))
     lose_state(cli)
-    back_up(cli, filled(7, name), status=3)
-    back_up(cli, filled(8, name), status=3)
+    back_up(cli, filled(7, name))
+    back_up(cli, filled(8, name))
     assert new_host(cli, "second") == [left] * is_continued
-    back_up(cli, filled(9, name), status=0 if is_continued else 3)
+    back_up(cli, filled(9, name))
     assert unproven(cli) == [left] * (not is_continued)
 
 
@@ -511,7 +511,7 @@ def test_the_last_plain_file_before_a_lost_state_stays_and_a_killed_run_leaves_n
         files.rotate()
     good = files.rotate()
     shutil.rmtree(cli.state / "history")
-    files.rotate(status=3)
-    assert {good, files.rotate(status=3)} == files.names()
+    files.rotate()
+    assert {good, files.rotate()} == files.names()
     (files.directory / f"{good}.released").touch()
     assert {files.rotate()} == files.names()

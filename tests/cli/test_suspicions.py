@@ -99,7 +99,7 @@ def test_workloads_do_not_hide_a_deletion_and_the_warning_says_what_has_shrunk(c
     back_up(cli, cluster)
     assert back_up(cli, delete(cluster, "configmaps")) == 3
     assert "configmaps from 95 to 0" in cli.err
-    assert "kube lost" in cli.err
+    assert "95 objects in namespace shop" in cli.err and "kube restore" in cli.err
     assert "recover" not in cli.err
 
 
@@ -142,6 +142,20 @@ def test_a_reverted_host_leaves_the_verdict_to_one_with_a_later_backup_only_besi
     memory.write_bytes(remembered)
     cli.state = own
     assert (back_up(cli, cluster), bool(held(cli)), cli.run("status", cli.place)) == (status, bool(status), status)
+
+
+def test_a_hold_stays_for_a_deleted_key_that_only_another_host_has_seen(cli: RepositoryCli) -> None:
+    cluster, first = shop(), cli.state
+    back_up(cli, cluster)
+    second = admit(cli, "second")
+    back_up(cli, create(cluster, "configmaps/late", 1))
+    cli.state = first
+    assert back_up(cli, delete(cluster, "configmaps")) == 3
+    for restored, is_complete in ((("configmaps/shop", 95), False), (("configmaps/late", 1), True)):
+        create(cluster, *restored)
+        for cli.state in (first, second, first):
+            assert (back_up(cli, cluster), cli.run("status", cli.place)) == (0, 0)
+        assert [bool(hold["until"]) for hold in cli.json("hold", "list", cli.place)] == [is_complete]
 
 
 def test_a_recovery_that_discards_nothing_leaves_the_hold(cli: RepositoryCli) -> None:
@@ -238,7 +252,7 @@ def test_a_recovery_releases_no_backup_that_it_has_not_compared(cli: RepositoryC
     other = create(Cluster(), "secrets/new", 2)
     assert [back_up(cli, other), back_up(cli, other)] == [3, 3]
     back_up(cli, Recovered(other, backups(cli)[-1:], continued=(backups(cli)[-1],)))
-    assert (cli.run("status", cli.place), unseen in cli.out) == (3, True)
+    assert (cli.run("status", cli.place, "-v"), unseen in cli.out) == (3, True)
 
 
 @pytest.mark.parametrize("given_by", ["option", "backstay.toml", "nobody"])

@@ -1,6 +1,7 @@
 """Years of backups on the pure rules: the comparison, the check of a host's memory, the proof, the chain, and the policy.
 
-Ordinary life must raise no alarm: Pods, Jobs and custom objects come and go, hosts and repositories are away, backstay is upgraded.
+Ordinary life must raise no alarm: Pods, Jobs and custom objects come and go, hosts and repositories are away, backstay is upgraded,
+nodes are replaced, old files are imported. Deleted keys are restored, all or some of them.
 Hosts are also reverted with their state, reinstalled, renamed or lost; runs are killed; backups are repaired; a copy takes over; a
 spare machine rehearses a recovery; the cluster gets a new name.
 """
@@ -20,8 +21,9 @@ from backstay.formats.comparison import Comparison, Outcome, decode_comparison, 
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.breaks import find_break, is_released_by_recovery, revert_break
-from backstay.history.chain import before_gaps, has_witness
-from backstay.history.fingerprint import Fingerprint, KeyTable
+from backstay.history.chain import Measures, before_gaps, has_witness, sign_of_loss
+from backstay.history.deletions import KEPT_AFTER_RESTORE, FollowedDeletion, count_missing, find_deletion
+from backstay.history.fingerprint import Fingerprint, KeyTable, key_hash
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, Memory, check_memory
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
@@ -89,6 +91,7 @@ class Host:
     last: LastBackup | None = None
     pending: LastBackup | None = None
     returns: datetime | None = None
+    deletions: tuple[FollowedDeletion, ...] = ()
 
 
 @dataclass
@@ -96,6 +99,10 @@ class Hold:
     points: set[str]
     stored: datetime
     is_released: bool = False
+    is_deletion: bool = False
+    is_quiet: bool = False
+    cleared: set[str] = field(default_factory=set)
+    kept_until: datetime | None = None
 
 
 class World:
@@ -119,6 +126,10 @@ class World:
         self.holds: list[Hold] = []
         self.losses: dict[str, datetime] = {}
         """The last backup before each loss, and the time of the loss."""
+        self.measures: dict[str, Measures] = {}
+        self.deleted: list[bytes] = []
+        self.owed: dict[str, set[bytes]] = {}
+        """For the last backup before each deletion: its deleted keys."""
         self.newest = ""
         self.alerts = self.gone = self.turn = self.troubles = 0
         self.take_snapshot()
@@ -183,11 +194,29 @@ class World:
         name = f"{lineage}-{len(self.manifests) + 1}"
         stored = decode_comparison(encode_comparison(found, self.chance.randbytes(32)))
         self.manifests.append(StoredBackup(name, lineage, signer, time, stored))
-        self.existing[name] = state
+        self.existing[name], self.measures[name] = state, Measures(keys=state.counted_keys)
         return name
 
     def finish(self, host: Host, new: LastBackup, found: Comparison) -> None:
+        self.hold_before_break(host, new, found)
+        self.settle_deletions(host, new)
         host.last, host.pending = new, None
+
+    def settle_deletions(self, host: Host, new: LastBackup) -> None:
+        followed = {each.deletion.backup: each for each in host.deletions}
+        for hold in (hold for hold in self.holds if hold.is_deletion and not hold.is_released):
+            if (last := host.last) and last.id in hold.points - followed.keys():
+                is_first = last.id == min(hold.points, key=_sequence)
+                followed[last.id] = find_deletion(last.id, last.state.keys, new.state.keys, is_reported=is_first)
+            for name in hold.points & followed.keys():
+                deletion = count_missing(followed[name], new.state.keys, self.now).deletion
+                hold.is_quiet |= deletion.restored is not None
+                hold.cleared.update(() if deletion.missing else (name,))
+            if hold.cleared >= hold.points:
+                hold.is_released, hold.kept_until = True, self.now + KEPT_AFTER_RESTORE
+        host.deletions = tuple(followed.values())
+
+    def hold_before_break(self, host: Host, new: LastBackup, found: Comparison) -> None:
         if found.outcome not in (Outcome.BREAK, Outcome.REVERTED):
             return
         if found.outcome is Outcome.REVERTED and has_witness(self.manifests, found.other, self.members):
@@ -197,12 +226,14 @@ class World:
             return
         lineage, first, last = found.other.partition("-")[0], _sequence(found.other), _sequence(new.id)
         later = {name for name in self.waiting() if name.startswith(lineage) and first < _sequence(name) < last}
-        self.holds.append(Hold({found.other, *later}, new.time))
+        broken = find_break(new.state, host.last.state, "") if found.outcome is Outcome.BREAK and host.last else None
+        self.holds.append(Hold({found.other, *later}, new.time, is_deletion=bool(broken and broken.kind.is_deletion)))
         self.alerts += 1
 
     def prune(self) -> None:
         waiting = self.waiting()
         held = {point for hold in self.holds if not hold.is_released for point in hold.points}
+        held.update(*(hold.points for hold in self.holds if hold.kept_until and hold.kept_until > self.now))
         points = [_point(backup) for backup in self.manifests if backup.id in self.existing]
         decision = decide(points, self.now, POLICY, Kept(held=held, uncompared=waiting))
         for point in decision.drop:
@@ -210,7 +241,7 @@ class World:
         self.beyond_policy = {name for name, reasons in decision.reasons.items() if reasons == (UNCOMPARED,)}
 
     def gaps(self) -> list[StoredBackup]:
-        """The backups that `status` on another machine reports as never compared."""
+        """The backups that stay, because nothing was compared with them."""
         waiting = self.waiting() - {point for hold in self.holds if not hold.is_released for point in hold.points}
         return before_gaps(
             self.manifests,
@@ -218,6 +249,10 @@ class World:
             is_successor=lambda later, last: later.signer == last.signer,
             time_of_deleted=lambda *_: None,
         )
+
+    def suspicious_gaps(self) -> list[StoredBackup]:
+        """Those of which `status` warns."""
+        return [last for last in self.gaps() if sign_of_loss(last, self.manifests, self.measures, 0.5)]
 
     def new_lineage(self) -> str:
         return self.chance.randbytes(8).hex()
@@ -251,6 +286,19 @@ class World:
 
     def repository_away(self) -> None:
         self.repository_returns = self.now + WEEK
+
+    def replace_node(self) -> None:
+        """The new node has the signing key, and no state."""
+        at = self.chance.randrange(len(self.hosts))
+        self.hosts[at] = Host(self.hosts[at].signer)
+
+    def import_old_file(self) -> None:
+        """The cluster was much larger then."""
+        old, lineage = Etcd(), self.new_lineage()
+        old.create(SHOP, 300, self.chance)
+        name, time = f"{lineage}-{len(self.manifests) + 1}", self.now - self.chance.uniform(2, 400) * DAY
+        self.manifests.append(StoredBackup(name, lineage, self.hosts[0].signer, time, None))
+        self.existing[name], self.measures[name] = old.fingerprint(), Measures(keys=300)
 
     def upgrade_from(self, release: str) -> None:
         """The memories stem from `release`. Each host compares once in the old way, while the nodes are upgraded too."""
@@ -349,8 +397,26 @@ class World:
         left = self.etcd.count(OTHERS, BUILDS) + 12
         seen = [self.existing[self.newest].counted_keys] if self.newest in self.existing else [0]
         if left < min(*seen, self.etcd.count(SHOP, OTHERS, BUILDS)) / 2 and self.repository_returns <= self.now:
+            self.deleted = [name for name in self.etcd.keys if name.startswith(SHOP)]
+            if self.newest not in self.losses:
+                saved = set(self.existing[self.newest].keys.hashes)
+                self.owed[self.newest] = {name for name in self.deleted if key_hash(name) in saved}
             self.etcd.delete(SHOP)
             self.note_loss()
+
+    def restore(self, share: float = 0.0) -> None:
+        """After the report of a deletion, a person brings back all keys, nearly all, or half of them."""
+        if not any(
+            hold.is_deletion and not hold.is_released and hold.points & set([*self.owed][-1:]) for hold in self.holds
+        ):
+            return
+        share = share or self.chance.choice((1, 0.97, 0.5))
+        for name in self.chance.sample(self.deleted, int(share * len(self.deleted))):
+            self.etcd.revision += 1
+            self.etcd.keys.setdefault(name, Key(self.etcd.revision, NEVER))
+        for backup in [backup for backup, keys in self.owed.items() if keys <= self.etcd.keys.keys()]:
+            self.losses.pop(backup, None)
+            del self.owed[backup]
 
     def fill_namespace(self) -> None:
         """Only after every host has had its turn: a deletion that as many new keys hide goes unnoticed."""
@@ -395,7 +461,7 @@ class World:
             self.next_day(event, self.chance.choices(("", "before the commit", "after the commit"), (20, 1, 1))[0])
             if day % 14 == 13:
                 self.prune()
-                self.troubles += len(self.gaps())
+                self.troubles += len(self.suspicious_gaps())
                 for name in self.losses:
                     assert self.still_exists(name) or self.has_no_state(name), f"day {day}: {name} is gone"
 
@@ -415,7 +481,7 @@ def _sequence(name: str) -> int:
 
 def _point(backup: StoredBackup) -> Point:
     found = backup.comparison
-    original = found.other.partition("-")[0] if found.outcome is Outcome.REPLACES else ""
+    original = found.other.partition("-")[0] if found and found.outcome is Outcome.REPLACES else ""
     return Point(backup.lineage, _sequence(backup.id), "prod", backup.time, replaces_in=original)
 
 
@@ -430,7 +496,7 @@ ORDINARY = [
     "rehearse",
     "rename_cluster",
 ]
-ACCIDENTS = ["revert_one", "revert_all", "empty_etcd", "delete_namespace", "fill_namespace", "accept"]
+ACCIDENTS = ["revert_one", "revert_all", "empty_etcd", "delete_namespace", "fill_namespace", "restore", "accept"]
 
 
 @pytest.mark.parametrize("seed", few(range(60), 1))
@@ -450,7 +516,7 @@ def test_ordinary_life_raises_no_alarm(set_up: str, release: str, seed: int) -> 
     world.upgrade_from(RELEASES[(RELEASES.index(release) + seed) % len(RELEASES)])
     while any(host.last is not None and host.last.state.counted_keys is None for host in world.hosts):
         world.next_day()
-    world.live([*LIFE, "rehearse"])
+    world.live([*LIFE, "rehearse", "replace_node", "import_old_file"])
     assert (world.alerts, world.troubles) == (0, 0)
 
 
@@ -476,7 +542,27 @@ def test_a_host_that_is_reverted_beside_a_sound_majority_raises_no_alarm(seed: i
     assert any(backup.comparison.outcome is Outcome.REVERTED for backup in world.manifests)
 
 
-def test_a_state_that_is_lost_with_etcd_is_a_trouble_until_a_person_releases_the_backup() -> None:
+@pytest.mark.parametrize("seed", few(range(30), 2))
+@pytest.mark.parametrize(("share", "is_quiet"), [(1, True), (0.97, True), (0.5, False)])
+@pytest.mark.parametrize("set_up", ["one host", "three hosts"])
+def test_a_restore_ends_the_warning_and_only_a_whole_one_the_hold(
+    set_up: str, share: float, is_quiet: bool, seed: int
+) -> None:
+    world = settled_world(set_up, seed)
+    world.build_life = DAYS * DAY  # a key that expires at the time of the deletion would never come back
+    world.etcd.create(SHOP, 200, world.chance)
+    for event in (*[""] * 35, "delete_namespace"):
+        world.next_day(event)
+    (hold,) = world.holds
+    world.restore(share)
+    world.live(["upgrade_nodes"], days=28)
+    assert (hold.is_quiet, hold.is_released) == (is_quiet, share == 1)
+    assert hold.points <= world.existing.keys()
+    world.live(["upgrade_nodes"], days=70)
+    assert hold.points.isdisjoint(world.existing) is (share == 1)
+
+
+def test_the_backup_before_a_state_that_is_lost_with_etcd_stays_until_a_person_releases_it() -> None:
     world = settled_world("one host", 0)
     good, world.hosts = world.newest, [Host("a")]
     world.next_day("empty_etcd")

@@ -22,12 +22,22 @@ class BreakKind(Enum):
         """Whether this may also be ordinary life. A suspicion keeps a backup, and does nothing else."""
         return self is BreakKind.KEYS_LOST
 
+    @property
+    def is_deletion(self) -> bool:
+        """Whether etcd has kept its history, so that the break is over when the keys are back."""
+        return self in (BreakKind.KEYS_LOST, BreakKind.ALL_KEYS_LOST)
+
 
 def encode_hold_reason(kind: BreakKind) -> str:
     """The reason of the hold for a break."""
     return _BEFORE_KIND + kind.value
 
 
+def decode_hold_reason(reason: str) -> BreakKind:
+    """The kind of break that the stored `reason` of a hold names. An unknown reason counts as a proven break."""
+    return next((kind for kind in BreakKind if reason.startswith(encode_hold_reason(kind))), BreakKind.OTHER_HISTORY)
+
+
 def is_suspicion_hold(reason: str) -> bool:
     """Whether a hold with this stored `reason` rests only on a suspicion."""
-    return any(reason.startswith(encode_hold_reason(kind)) for kind in BreakKind if kind.is_suspicion)
+    return decode_hold_reason(reason).is_suspicion

@@ -5,6 +5,8 @@ fingerprint_file  a fingerprint as bytes
 relation          `compare`: same, ahead, behind, diverged, unrelated or unknown
 key_loss          the one rule for a loss of keys
 breaks            whether a state fails to continue a backup, or has lost many keys; what a recovery has decided about that
+deletions         when the keys of a deletion count as back; `deletion_files` stores them
+events            one message for the findings of all places about the same loss
 heads             the states that no other state contains
 mass_deletion     finds the last revision before most keys were deleted
 proof             which backups may expire: those that a later one was compared with, or that a person has released

@@ -6,12 +6,14 @@ comparison reaches from before a backup to after it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
-from itertools import takewhile
+from itertools import pairwise, takewhile
+from typing import NamedTuple
 
 from backstay.formats.comparison import Outcome
 from backstay.formats.membership import Member
+from backstay.history.key_loss import has_fallen
 from backstay.history.proof import StoredBackup
 
 _COMPARED = (Outcome.CONTINUES, Outcome.BREAK)
@@ -50,6 +52,38 @@ def before_gaps(
         return is_overdue or any(is_successor(backup, last) for backup in new)
 
     return [backup for backup in backups if backup.id in uncompared and _is_made_by_host(backup) and has_gap(backup)]
+
+
+class Measures(NamedTuple):
+    """What is known about a backup without a key. In a repository, the revision is encrypted."""
+
+    keys: int | None = None
+    revision: int | None = None
+    cluster_id: str = ""
+
+
+class SignOfLoss(NamedTuple):
+    """The time of the backup that shows a loss. If keys are gone, `counts` has their numbers before and after."""
+
+    time: datetime
+    counts: tuple[int, ...] = ()
+
+
+def sign_of_loss(
+    last: StoredBackup, backups: Sequence[StoredBackup], measures: Mapping[str, Measures], max_key_loss: float
+) -> SignOfLoss | None:
+    """What suggests that etcd has lost data in the gap after `last`. A replaced host alone is ordinary life."""
+    later = sorted((one for one in backups if one.time > last.time and _is_made_by_host(one)), key=lambda one: one.time)
+    unlinked = list(takewhile(lambda one: _outcome(one) not in _COMPARED, later)) or later[:1]
+    for older, newer in pairwise((last, *unlinked)):
+        before, after = measures.get(older.id, Measures()), measures.get(newer.id, Measures())
+        if before.keys is not None and after.keys is not None and has_fallen(before.keys, after.keys, max_key_loss):
+            return SignOfLoss(newer.time, (before.keys, after.keys))
+        went_back = before.revision is not None and after.revision is not None and after.revision < before.revision
+        is_other_cluster = len({before.cluster_id, after.cluster_id} - {""}) > 1
+        if went_back or is_other_cluster or _outcome(newer) is Outcome.REVERTED:
+            return SignOfLoss(newer.time)
+    return None
 
 
 def forgotten_in_a_row(backups: Sequence[StoredBackup]) -> int:

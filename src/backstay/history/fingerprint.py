@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from itertools import compress
+from typing import NamedTuple
 
 from backstay.formats import schema
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
@@ -45,15 +46,17 @@ _OF_CONTROL_PLANE = re.compile(
 )
 """The keys that a control plane and its kubelets write by themselves, even into an empty etcd."""
 _RESOURCE = re.compile(
-    rb"(?:%b)(services/endpoints|[a-z0-9-]+\.[a-z0-9.-]+/[a-z0-9-]+|[a-z0-9-]+)/"
+    rb"(?:%b)(services/endpoints|[a-z0-9-]+\.[a-z0-9.-]+/[a-z0-9-]+|[a-z0-9-]+)/(?:(?<=/services/)specs/)?(?:([a-z0-9-]{1,63})/)?"
     % b"|".join(map(re.escape, KUBERNETES_PREFIXES))
 )
-"""The resource in a key of Kubernetes, such as `secrets` or `example.com/widgets`."""
+"""The resource in a key of Kubernetes, such as `secrets` or `example.com/widgets`, and the namespace."""
 _WORKLOADS = frozenset(
     (b"pods", b"replicasets", b"jobs", b"controllerrevisions", b"services/endpoints", b"endpointslices")
 )
 """Controllers create and delete these by the hundred, in a node upgrade or overnight. So their number shows no loss."""
 _MOST_RESOURCES = 2000
+_MOST_FOLDERS = 50_000
+"""With more, the first line of a stored fingerprint could get too long."""
 
 
 class KeyKind(IntEnum):
@@ -100,6 +103,14 @@ def _numbers() -> array[int]:
     return array("Q")
 
 
+class Folder(NamedTuple):
+    """The resource and the namespace of the users' keys from the position `start` of a `KeyTable` up to the next folder."""
+
+    start: int
+    resource: str
+    namespace: str
+
+
 @dataclass(slots=True)
 class KeyTable:
     """The keys that exist, in the order of their names. Arrays take a fraction of the memory of objects."""
@@ -111,21 +122,44 @@ class KeyTable:
     kinds: bytearray = field(default_factory=bytearray)
     resources: dict[str, int] | None = None
     """The number of counted keys of each resource of Kubernetes; "" has all others. None in a table of an earlier release."""
+    folders: tuple[Folder, ...] = ()
+    """Empty in a table of an earlier release."""
 
     @classmethod
     def of(cls, entries: Iterable[EntryFields]) -> KeyTable:
         """The table of `entries`, which are sorted by key."""
         table, counts = cls(), Counter[bytes]()
+        folders: list[Folder] = []
+        last: tuple[bytes, ...] = ()
         for key, create_revision, mod_revision, version, lease, _ in entries:
             table.hashes.append(key_hash(key))
             table.create_revisions.append(max(0, create_revision))
             table.mod_revisions.append(max(0, mod_revision))
             table.versions.append(max(0, version))
             table.kinds.append(kind := kind_of(key, lease))
-            if kind is KeyKind.USER and (resource := _resource_of(key)) not in _WORKLOADS:
+            if kind is not KeyKind.USER:
+                continue
+            found = _RESOURCE.match(key)
+            resource, namespace = names = found.groups(b"") if found else (b"", b"")
+            if names != last:
+                last = names
+                folders.append(Folder(len(table.hashes) - 1, resource.decode(), namespace.decode()))
+            if resource not in _WORKLOADS:
                 counts[resource if resource in counts or len(counts) < _MOST_RESOURCES else b""] += 1
         table.resources = {resource.decode(): count for resource, count in counts.items()}
+        if len(folders) <= _MOST_FOLDERS:
+            table.folders = tuple(folders)
         return table
+
+    def counted_keys(self) -> Iterator[tuple[int, Folder]]:
+        """The hash and the folder of each counted key. Without `folders`, workloads are included."""
+        folders = self.folders or (Folder(start=0, resource="", namespace=""),)
+        ends = [*(folder.start for folder in folders[1:]), len(self.hashes)]
+        for folder, end in zip(folders, ends, strict=True):
+            if folder.resource.encode() not in _WORKLOADS:
+                yield from (
+                    (self.hashes[at], folder) for at in range(folder.start, end) if self.kinds[at] == KeyKind.USER
+                )
 
     def count(self, *kinds: KeyKind) -> int:
         """How many keys have one of these kinds."""

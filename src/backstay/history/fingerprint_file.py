@@ -13,8 +13,9 @@ from dataclasses import replace
 from typing import Any, BinaryIO
 
 from backstay.formats.recovery_record import record_from_json, record_to_json
-from backstay.history.fingerprint import Fingerprint, KeyTable
+from backstay.history.fingerprint import Fingerprint, Folder, KeyTable
 from backstay.repository.points.source import RecordIndex
+from backstay.text.typed_json import from_json
 
 _FORMAT = 1
 _LONGEST_HEADER = 16 << 20
@@ -32,6 +33,7 @@ def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
         "recoveries": [record_to_json(recovery) for recovery in state.recoveries],
         "encryption": state.encryption,
         **({} if state.keys.resources is None else {"resources": state.keys.resources}),
+        **({"folders": state.keys.folders} if state.keys.folders else {}),
         "records": len(state.records.mains),
         "keys": len(state.keys.hashes),
         "crc32": _checksum(state.records, state.keys),
@@ -63,6 +65,9 @@ def read_fingerprint(file: BinaryIO) -> Fingerprint:
         lengths, checksum = {name: int(header[name]) for name in ("records", "keys")}, header["crc32"]
         if "resources" in header:
             keys.resources = {name: int(count) for name, count in dict(header["resources"]).items()}
+        keys.folders = from_json(tuple[Folder, ...], header.get("folders", []))
+    if not all(0 <= folder.start < lengths["keys"] for folder in keys.folders):
+        raise ValueError("a folder lies outside the keys")
     columns = _columns(records, keys)
     # The size is checked first, because a damaged length must not make us allocate more than the file has.
     size = sum(lengths[name] * column.itemsize for name, column in columns) + lengths["keys"]

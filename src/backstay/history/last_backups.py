@@ -21,10 +21,13 @@ from typing import Any, BinaryIO, NamedTuple
 from backstay import errors
 from backstay.durable import Disk, durable_file, make_directories, translated
 from backstay.formats.comparison import Comparison, Outcome, series_of
+from backstay.formats.deletion import Deletion
 from backstay.formats.membership import Member
+from backstay.history.deletion_files import DeletionFiles
+from backstay.history.deletions import FollowedDeletion, count_missing, find_deletion
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.fingerprint_file import decoding_json, encode_fingerprint, read_fingerprint, read_header
-from backstay.history.key_loss import KeyCount, with_count
+from backstay.history.key_loss import KeyCount, has_lost_keys, with_count
 from backstay.history.proof import StoredBackup
 from backstay.history.relation import compare, may_continue
 from backstay.https.loopback import is_loopback
@@ -174,6 +177,7 @@ class LastBackups:
         digest = hashlib.sha256(ascii(destination).encode()).hexdigest()[:16]
         self._directory = state_directory / "history" / cluster / digest
         self._disk = disk
+        self.deletions = DeletionFiles(self._directory, disk)
 
     def read(self) -> list[LastBackup]:
         """The backups, oldest first."""
@@ -210,6 +214,36 @@ class LastBackups:
             former = (last for path in others for last in _read_directory(path / self._directory.name)[-1:])
             return [last for last in former if any(last.time < new.time and new.is_of_same_etcd(last) for new in own)]
         return []
+
+    def follow_deletions(self, held: Sequence[str], new: LastBackup, max_key_loss: float) -> list[Deletion]:
+        """Count which deleted keys of the backups that are `held` for one break are back in `new`. Raises the errors of writing.
+
+        Each host answers only for the backups that it remembers: those of the others may have keys that it has never seen.
+        """
+        assert new.state.keys is not None
+        found = []
+        for name in held:
+            stored = self.deletions.read(name)
+            if followed := stored or self._deletion_after(name, new.state, max_key_loss, is_first=name == held[0]):
+                followed = count_missing(followed, new.state.keys, new.time)
+                if followed != stored:
+                    self.deletions.write(followed)
+                found.append(followed.deletion)
+        return found
+
+    def _deletion_after(
+        self, name: str, state: Fingerprint, max_key_loss: float, *, is_first: bool
+    ) -> FollowedDeletion | None:
+        backup = next((backup for backup in self.read() if backup.name == name), None)
+        # A spare machine remembers another host's backup, and has its keys after a recovery. Production may still lack them.
+        if backup is None or (not backup.series and state.recoveries_since(backup.state)):
+            return None
+        before = backup.fingerprint()
+        if before.keys is None or state.keys is None:
+            return None
+        return find_deletion(
+            name, before.keys, state.keys, is_reported=is_first or has_lost_keys(state, before, max_key_loss)
+        )
 
     def begin(self, backup: LastBackup) -> None:
         """Note a backup before it is stored. Its `time` is that of the stored backup. Raises the errors of writing."""

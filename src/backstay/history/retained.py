@@ -9,17 +9,20 @@ from datetime import datetime
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.formats.comparison import Outcome
-from backstay.history.chain import before_gaps
+from backstay.history.chain import Measures, before_gaps, sign_of_loss
 from backstay.history.findings import forgetful_findings, uncompared_finding
 from backstay.history.last_backups import LastBackup
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.archive.reader import has_taken_over
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue
+from backstay.repository.lineage.lineage_ids import is_of_other_cluster
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.notes.releases import read_releases
 from backstay.repository.points.damage import lost_points
+from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import read_break_holds, recovery_that_released
+from backstay.repository.retention.break_holds import KeptBackup, read_break_holds, recovery_that_released
 from backstay.repository.retention.holds import Hold
 
 
@@ -90,9 +93,12 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
         if point.id in waiting and point.id not in held and point.cluster in passed:
             writer = repository.trust.writer(point.writer)
             host = point.writer if writer is None else writer.label
+            why = f"its host, {host}, has made none since, or has lost its state"
+            if point.comparison is None:
+                why = "it was imported, or made by an earlier release"
             found[point.id] = (
                 f"the backup {point.id} of {point.time:%Y-%m-%d %H:%M} UTC does not expire, because no later backup was "
-                f"compared with it: its host, {host}, has made none since, or has lost its state"
+                f"compared with it: {why}"
             )
         comparison = point.comparison
         if point.id not in waiting or comparison is None or comparison.outcome is Outcome.NOT_COMPARED:
@@ -135,17 +141,39 @@ def points_before_gaps(
 
 
 def gap_findings(
-    repository: Repository, catalogue: Catalogue, name: str, cluster: str, remembered: Sequence[LastBackup] = ()
+    repository: Repository,
+    catalogue: Catalogue,
+    name: str,
+    cluster: str,
+    remembered: Sequence[LastBackup] = (),
+    max_key_loss: float = MAX_KEY_LOSS,
 ) -> tuple[Finding, ...]:
-    """A finding for each of the `points_before_gaps`, and one if a host keeps no memory.
+    """A finding for each of the `points_before_gaps` with a sign of loss, and one if a host keeps no memory.
 
     `name` is the repository as the user types it.
     """
-    release = "run `backstay hold remove {} {} --reason TEXT`"
-    return forgetful_findings(name, stored_backups(catalogue, cluster)) + tuple(
-        uncompared_finding(name, point.id, point.time, release=advice(release, name, point.id))
-        for point in points_before_gaps(repository, catalogue, cluster, remembered)
-    )
+    backups = stored_backups(catalogue, cluster)
+    findings = forgetful_findings(name, backups)
+    points = points_before_gaps(repository, catalogue, cluster, remembered)
+    if not points:
+        return findings
+    entries = read_recent(repository, cluster, min(point.time for point in points))
+    counts = {entry.subject: entry.keys for entry in entries if entry.keys is not None}
+    own_id = remembered[-1].cluster_id if remembered else ""
+    measures = {
+        one.id: Measures(
+            keys=counts.get(one.id), cluster_id="another" if is_of_other_cluster(one.lineage, own_id) else own_id
+        )
+        for one in backups
+    }
+    for point in points:
+        if sign := sign_of_loss(stored_backup(point), backups, measures, max_key_loss):
+            kept = KeptBackup(
+                name=point.id, source=f"{name}@{point.id}", since=point.time, until=sign.time, counts=sign.counts
+            )
+            release = advice("run `backstay hold remove {} {} --reason TEXT`", name, point.id)
+            findings += (uncompared_finding(name, kept, release=release),)
+    return findings
 
 
 def is_revoked(repository: Repository, key: str) -> bool:

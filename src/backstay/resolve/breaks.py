@@ -5,15 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backstay.errors.findings import Finding
+from backstay.formats.deletion import Deletion
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import Suspicion, break_findings
-from backstay.resolve.repositories import Access
+from backstay.repository.retention.break_holds import (
+    LossFinding,
+    hold_findings,
+    warnings_among,
+)
+from backstay.resolve.repositories import Access, state_of
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 
 
 def warn_of(breaks: Iterable[Finding], reporter: Reporter) -> None:
-    """Print each finding as a warning, with its next step."""
-    for finding in breaks:
+    """Print each finding or event as a warning, with its next step."""
+    if not (findings := list(breaks)):
+        return
+    from backstay.history.events import joined  # most commands have nothing to tell
+
+    for finding in joined(findings, SystemClock().now()):
         reporter.warn(f"{finding.sentence}; {finding.remedy}", code=finding.code)
 
 
@@ -21,8 +31,16 @@ def warn_of_breaks(
     repository: Repository, access: Access, cluster: str, reporter: Reporter, *, with_deletions: bool = True
 ) -> None:
     """Print the breaks of `cluster`, or of all clusters, about which nobody has decided. Raises the errors of the storage."""
-    found = break_findings(repository, name_of(repository, access), cluster)
-    warn_of((finding for finding in found if with_deletions or not isinstance(finding, Suspicion)), reporter)
+
+    def find_deletion(name: str, backup: str) -> Deletion | None:
+        return state_of(access, repository).deletion_after(name, backup)
+
+    found = warnings_among(hold_findings(repository, name_of(repository, access), cluster, find_deletion))
+    warn_of((finding for finding in found if with_deletions or not _is_deletion(finding)), reporter)
+
+
+def _is_deletion(finding: Finding) -> bool:
+    return isinstance(finding, LossFinding) and finding.kept is not None and finding.kept.is_deletion
 
 
 def name_of(repository: Repository, access: Access) -> str:

@@ -16,7 +16,9 @@ from backstay.formats.break_kind import BreakKind
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries, encode_recoveries
 from backstay.history.breaks import find_break, is_accepted
-from backstay.history.fingerprint import Fingerprint, fingerprint_of
+from backstay.history.deletion_files import DeletionFiles
+from backstay.history.deletions import find_deletion
+from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of
 from backstay.history.heads import KnownState, find_heads
 from backstay.history.last_backups import LastBackup, LastBackups, all_last_backups
 from backstay.history.mass_deletion import revision_before_deletion
@@ -180,7 +182,9 @@ def test_the_golden_files_are_written_and_read(take: Take, tmp_path: Path) -> No
     backup = golden_backup(take)
     LastBackups(tmp_path, "shop", "near", LocalDisk()).add(backup, None)
     ((read,),) = all_last_backups(tmp_path)
-    assert read.path.read_bytes() == (GOLDEN / "fingerprint-with-counts").read_bytes()
+    assert read.path.read_bytes() == (GOLDEN / "fingerprint-with-folders").read_bytes()
+    assert read.fingerprint().keys.folders == backup.state.keys.folders
+    read.path.write_bytes((GOLDEN / "fingerprint-with-counts").read_bytes())
     assert read.fingerprint().counted_keys == 4
     read.path.write_bytes((GOLDEN / "fingerprint").read_bytes())
     assert read.fingerprint().counted_keys is None
@@ -189,3 +193,19 @@ def test_the_golden_files_are_written_and_read(take: Take, tmp_path: Path) -> No
     assert decode_recoveries((GOLDEN / "recoveries.json").read_bytes()) == (RECOVERY,)
     read.path.write_bytes(read.path.read_bytes()[:-1] + b"\x03")
     assert compare(read.fingerprint(), backup.state) is Relation.UNKNOWN
+
+
+def test_the_golden_deletion_is_written_and_read_and_a_damaged_one_is_missing(tmp_path: Path) -> None:
+    names = (b"example.com/widgets/shop/a", b"namespaces/shop", b"pods/shop/web", b"services/specs/shop/web")
+    before = KeyTable.of((b"/registry/" + name, 2, 2, 1, 0, None) for name in names)
+    followed, files = (
+        find_deletion("5d1c-2", before, KeyTable(), is_reported=True),
+        DeletionFiles(tmp_path, LocalDisk()),
+    )
+    assert [group.namespace for group in followed.deletion.groups] == ["shop"] * 3
+    files.write(followed)
+    (file,) = tmp_path.glob("deletion-*")
+    assert file.read_bytes() == (GOLDEN / "deletion").read_bytes()
+    assert files.read("5d1c-2") == followed
+    file.write_bytes(file.read_bytes()[:-5])
+    assert files.read("5d1c-2") is None

@@ -92,7 +92,7 @@ BREAKS = Topic(
     name="BackstayHistoryBreak",
     failing="The etcd of {} has lost data",
     ok="No backup of {} waits for your decision any more",
-    ok_text="On {}, no backup is held because of a break any more.\n",
+    ok_text="On {}, the data is back, or somebody has accepted its loss.\n",
 )
 _KEYS_GONE = replace(BREAKS, failing="Many keys of {} are gone", left_to_others=timedelta.max)
 """Takes the place of `BREAKS` while there is only a suspicion."""
@@ -162,7 +162,7 @@ def due_message(
 ) -> Message | None:
     """The message about the present `trouble` that is due now, if any."""
     if not trouble.codes:
-        text = topic.ok_text.format(socket.gethostname())
+        text = topic.ok_text.format(socket.gethostname()) + "".join(f"{remark}\n" for remark in trouble.remarks)
         return (
             Message(cluster=cluster, state="ok", subject=topic.ok.format(cluster), text=text, name=topic.name)
             if last.codes
@@ -175,7 +175,8 @@ def due_message(
     if topic is ETCD:
         look = f"For a diagnosis, on a host of etcd: {suggest(OWN, 'sudo backstay doctor')}"
     where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
-    text = "\n".join([where, *map(str, trouble.problems), "", look, ""])
+    texts = {problem.event or problem: str(problem) for problem in trouble.problems}
+    text = "\n".join([where, *texts.values(), "", look, ""])
     return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
 
 
@@ -291,7 +292,8 @@ class Alarm:
             "sent_elsewhere": state.is_sent_elsewhere,
             "problems": [{name: getattr(one, name) for name in _OF_ALL_RELEASES} for one in state.present.problems],
             "details": [
-                {"remedy": encode_advice(one.remedy), "suspected": one.suspected} for one in state.present.problems
+                {"remedy": encode_advice(one.remedy), "suspected": one.suspected, "event": one.event}
+                for one in state.present.problems
             ],
             **{name: time.isoformat() for name, time in times.items() if time is not None},
         }
@@ -313,7 +315,12 @@ def read_alert(file: Path) -> LastAlert:
         problems = [Problem(**fields) for fields in stored["problems"]] if "problems" in stored else _released(stored)
         if "details" in stored:
             problems = [
-                replace(problem, remedy=decode_advice(details["remedy"]), suspected=details["suspected"])
+                replace(
+                    problem,
+                    remedy=decode_advice(details["remedy"]),
+                    suspected=details["suspected"],
+                    event=details.get("event", ""),
+                )
                 for problem, details in zip(problems, stored["details"], strict=True)
             ]
         time, since, checked = (

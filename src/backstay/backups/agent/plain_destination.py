@@ -21,7 +21,6 @@ from backstay.backups.assessment.last_report import save_report
 from backstay.backups.create.settings import BackupSettings
 from backstay.backups.plain.breaks import (
     SavedState,
-    break_findings,
     compare_renamed,
     gap_findings,
     released_files,
@@ -33,6 +32,7 @@ from backstay.backups.plain.cleanup import clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination, assessment_at, examine, flaw_of_bytes, origin_at
 from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, record_name
+from backstay.backups.plain.holds import hold_findings
 from backstay.backups.plain.origin import Origin
 from backstay.backups.plain.upload import pack
 from backstay.backups.retention.sweep import DELETION_REFUSED
@@ -44,6 +44,7 @@ from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
+from backstay.repository.retention.break_holds import warnings_among
 from backstay.snapshot.members import members_of
 from backstay.telemetry import SilentProgress
 
@@ -115,7 +116,7 @@ class OpenPlainCopy:
         Backups that may belong to another cluster do not count; otherwise, this cluster might get no backup. After a break, the
         newest one may have another history.
         """
-        if self.breaks():
+        if warnings_among(self.breaks()):
             return None
         if own := self._remembered():
             self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
@@ -182,7 +183,10 @@ class OpenPlainCopy:
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
         copy = self._copy
-        findings = [*self._former_breaks(), *break_findings(self._destination, copy.name, self._cluster)]
+        findings = [
+            *self._former_breaks(),
+            *hold_findings(self._destination, copy.name, self._cluster, self._last_backups()),
+        ]
         if (host := self._last_backups()) is not None:
             findings += revert_findings(self._destination, copy.name, host)
         return tuple(findings)
@@ -227,7 +231,7 @@ class OpenPlainCopy:
 
     def _former_breaks(self) -> list[Finding]:
         origins = (Origin(name=last.cluster) for last in self._under_former_names())
-        return [found for origin in origins for found in break_findings(self._destination, self._copy.name, origin)]
+        return [found for origin in origins for found in hold_findings(self._destination, self._copy.name, origin)]
 
     def _remembered(self) -> list[LastBackup]:
         return host.read() if (host := self._last_backups()) is not None else []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import field, replace
 
 from backstay import errors
 from backstay.errors.findings import Finding
@@ -20,6 +21,8 @@ class Problem:
     copy: str = ""
     suspected: str = ""
     """For a `Suspicion`: the name of the held backup. Each one is a problem of its own, which is told once."""
+    event: str = ""
+    """The name of its event. The problems of one event in several copies have one key and one text."""
 
     @classmethod
     def of_error(cls, error: errors.BackstayError, copy: str = "") -> Problem:
@@ -38,10 +41,12 @@ class Problem:
     @property
     def key(self) -> str:
         """Identifies the problem from one run to the next, and between hosts."""
+        if self.event:
+            return f"{self.code} {self.event}"
         return " ".join(filter(None, (self.copy, self.code, self.suspected)))
 
     def __str__(self) -> str:
-        text = f"{self.copy}: {self.evidence}" if self.copy else self.evidence
+        text = f"{self.copy}: {self.evidence}" if self.copy and not self.event else self.evidence
         return f"{text} [{self.code}]" + (f"\nNext: {self.remedy}" if self.remedy else "")
 
 
@@ -51,6 +56,8 @@ class Trouble:
 
     problems: tuple[Problem, ...] = ()
     unchecked: tuple[str, ...] = ()
+    remarks: tuple[str, ...] = field(default=(), compare=False)
+    """What the message about the end of the trouble must add."""
 
     @classmethod
     def of(cls, problems: Iterable[Problem], unchecked: Iterable[str] = ()) -> Trouble:
@@ -69,4 +76,5 @@ class Trouble:
 
     def after(self, before: Trouble) -> Trouble:
         """This trouble, and the earlier problems of the copies that nobody has checked since."""
-        return Trouble.of((*self.problems, *(problem for problem in before.problems if problem.copy in self.unchecked)))
+        earlier = (problem for problem in before.problems if problem.copy in self.unchecked)
+        return replace(Trouble.of((*self.problems, *earlier)), remarks=self.remarks)

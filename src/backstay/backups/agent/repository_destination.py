@@ -70,7 +70,7 @@ from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_c
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.record.entries import Entry
 from backstay.repository.repository import Documents, Entropy, Repository
-from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, break_findings
+from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, hold_findings
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import outcome
@@ -160,7 +160,8 @@ class OpenRepositoryCopy:
         configured = copy.settings.configured
         former = () if configured is None else self._state.last_backups(copy.cluster).under_former_names(configured)
         clusters = (*(last.cluster for last in former), copy.cluster)
-        findings = [found for cluster in clusters for found in break_findings(self._repository, copy.name, cluster)]
+        known = self._state.deletion_after
+        findings = [one for cluster in clusters for one in hold_findings(self._repository, copy.name, cluster, known)]
         if unheld := unheld_break(self._repository, self._state, self._copy.cluster):
             findings.append(HISTORY_BREAK.at(self._copy.name, unheld, remedy=AFTER_UNHELD_BREAK))
         return tuple(findings)

@@ -24,6 +24,7 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.known_values import known
 from backstay.errors.suggest import advice
+from backstay.history.events import Event, find_events
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.points.name_conflicts import NAME_SHARED
@@ -344,9 +345,9 @@ class ClusterStatus:
         return _newest(self.copies)
 
     @property
-    def breaks(self) -> tuple[Finding, ...]:
-        """The breaks about which nobody has decided. They are shown before everything else."""
-        return tuple(finding for copy in self.copies if copy.state is not None for finding in copy.state.breaks)
+    def events(self) -> list[Event]:
+        """The losses about which nobody has decided, each once for all repositories."""
+        return find_events(self.findings)
 
     @property
     def archived(self) -> datetime | None:

@@ -49,6 +49,8 @@ def summary(status: ClusterStatus) -> str:
     if not status.troubles:
         return ""
     worst = status.troubles[0]
+    if event := next((event for event in status.events if worst in event.kept), None):
+        return event.what(with_names=False)
     if isinstance(worst, Suspicion):
         return "many keys are gone"
     if worst.code == verdict.RPO_BREACHED.code and status.newest is not None:

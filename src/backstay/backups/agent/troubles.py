@@ -6,8 +6,9 @@ that the run has no news.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
@@ -46,6 +47,7 @@ from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
+from backstay.history.events import find_events
 from backstay.repository.notes.turns import Heartbeat
 from backstay.repository.record.entries import STALE
 from backstay.repository.retention.break_holds import HISTORY_BREAK
@@ -99,13 +101,28 @@ def of_backups(report: AgentReport) -> Trouble | None:
 
 def of_breaks(report: AgentReport) -> Trouble | None:
     """The breaks about which nobody has decided."""
+    saved = {outcome.name: outcome.findings for outcome in report.outcomes if outcome.stored is not None}
+    return _of_breaks(saved, report.copies, report.started) if saved else None
 
-    def problems(outcome: CopyOutcome) -> Problems:
-        yield from _finding_problems(
-            outcome.name, (found for found in outcome.findings if found.code == HISTORY_BREAK.code)
-        )
 
-    return _of_copies(report, problems, lambda outcome: outcome.stored is not None)
+def _of_breaks(checked: Mapping[str, Iterable[Finding]], copies: Iterable[str], now: datetime) -> Trouble:
+    findings = {finding: copy for copy, own in checked.items() for finding in own}
+    breaks = (problem for problem in _with_events(findings, now) if problem.code == HISTORY_BREAK.code)
+    ended = (event for event in find_events(findings) if event.is_over and event.is_news(now))
+    remarks = tuple(f"{event.sentence(now, with_names=False)}. {event.protection(now)}" for event in ended)
+    return replace(Trouble.of(breaks, (name for name in copies if name not in checked)), remarks=remarks)
+
+
+def _with_events(copies: Mapping[Finding, str], now: datetime) -> Problems:
+    """The problem of each finding, in the words of its event. An alert leaves the host, so it names no namespace."""
+    events = {finding: event for event in find_events(copies) for finding in event.kept}
+    for finding, copy in copies.items():
+        problem = Problem.of_finding(finding, copy)
+        if event := events.get(finding):
+            told = event.as_finding(now, with_names=False)
+            evidence = f"{told.evidence}. {event.protection(now)}"
+            problem = replace(problem, evidence=evidence, remedy=told.remedy, event=event.name)
+        yield problem
 
 
 def of_promises(report: AgentReport, promised: Promised) -> Trouble | None:
@@ -214,18 +231,13 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Coll
 
 def of_held_breaks(status: ClusterStatus) -> Trouble:
     """The breaks in the verdict. Since the last backup, another host may have found one, or a person may have accepted one."""
-    breaks = (
-        Problem.of_finding(finding, copy.name)
-        for copy in status.copies
-        for finding in (copy.state.breaks if copy.state is not None else ())
-        if finding.code == HISTORY_BREAK.code
-    )
-    return Trouble.of(breaks, (copy.name for copy in status.copies if copy.state is None))
+    read = {copy.name: copy.state.breaks for copy in status.copies if copy.state is not None}
+    return _of_breaks(read, (copy.name for copy in status.copies), status.now)
 
 
 def problems_of(status: ClusterStatus) -> list[Problem]:
     """The troubles of the verdict, in the form that alerts have."""
-    return [Problem.of_finding(finding, status.repository_of(finding)) for finding in status.troubles]
+    return list(_with_events({finding: status.repository_of(finding) for finding in status.troubles}, status.now))
 
 
 def troubled_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:

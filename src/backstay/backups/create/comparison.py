@@ -2,7 +2,7 @@
 
     begin    finish the backup of a killed run; compare; note the new fingerprint as pending
     commit   the manifest says what the comparison has found
-    finish   hold the backup before a break; remember the new one
+    finish   hold the backup before a break; end the holds whose keys are back; remember the new one
 
 The process may be killed at any point. The next run finds its own signature on a backup that it does not remember, and the pending
 fingerprint explains that. Without such an explanation, the host was reverted.
@@ -11,6 +11,7 @@ fingerprint explains that. Without such an explanation, the host was reverted.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -29,6 +30,7 @@ from backstay.backups.create.continuity import (
     release_settled_breaks,
 )
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.restored_keys import settle_deletions
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome
@@ -183,6 +185,9 @@ class Comparer:
             return False
         if not continuity.previous:
             self._compare_counts(new)
+        if not continuity.is_overtaken:
+            with suppress(errors.BackstayError):  # the hold stays, and the next backup tries again
+                settle_deletions(repository, state, new, max_key_loss=limit, entropy=entropy)
         state.keep_holds(repository)
         try:
             if not known:

@@ -40,6 +40,7 @@ from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey, read_document, read_signing_key
 from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
 from backstay.errors.suggest import advice
+from backstay.formats.deletion import Deletion
 from backstay.repository import object_names
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.manifest import Manifest, RunReference
@@ -258,6 +259,10 @@ class WriterState:
         from backstay.history.last_backups import LastBackups
 
         return LastBackups(self._directory.parent, cluster, self._directory.name, self._disk)
+
+    def deletion_after(self, cluster: str, backup: str) -> Deletion | None:
+        """What this host knows about the keys that were deleted after a held backup."""
+        return self.last_backups(cluster).deletions.summary(backup)
 
     def left_by_other_host(self, cluster: str) -> LastBackups:
         """The backup that `admit` has read, if it may be of another etcd. A difference from it is no break."""

@@ -27,13 +27,13 @@ from backstay.backups.plain.destination import (
     uncompared_files,
 )
 from backstay.backups.plain.file_names import HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, parse_name
-from backstay.backups.plain.metadata_file import LONGEST_BYTES, BackupRecord, with_comparison
+from backstay.backups.plain.holds import by_name, held_backups, read_hold, settle_deletions
+from backstay.backups.plain.metadata_file import BackupRecord, with_comparison
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.backups.plain.upload import Parcel, bring
-from backstay.blobs.interface import read_all
 from backstay.durable import Disk
 from backstay.errors.findings import Finding
-from backstay.formats.break_kind import BreakKind, encode_hold_reason, is_suspicion_hold
+from backstay.formats.break_kind import BreakKind, encode_hold_reason
 from backstay.formats.comparison import NOT_COMPARED, Outcome
 from backstay.formats.membership import Member
 from backstay.history.breaks import (
@@ -46,15 +46,16 @@ from backstay.history.breaks import (
     is_released_by_recovery,
     revert_break,
 )
-from backstay.history.chain import before_gaps, has_witness
+from backstay.history.chain import Measures, before_gaps, has_witness, sign_of_loss
 from backstay.history.findings import forgetful_findings, uncompared_finding
 from backstay.history.fingerprint import Fingerprint, file_digest
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups, Memory
 from backstay.history.proof import StoredBackup, before_breaks
 from backstay.history.relation import Relation, compare
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention, Whose
-from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, suspicion_finding
+from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, KeptBackup
 from backstay.text.values import hex_id
 
 _log = logging.getLogger(__name__)
@@ -138,6 +139,8 @@ def store_compared(
         with _only_logged():
             absent = LastBackups(saved.state_directory / _ABSENT, cluster, location, disk)
             _compare_across_disks(destination, absent, memory, saved)
+        with _only_logged():
+            settle_deletions(destination, parcel.cluster, host, new, saved.max_key_loss)
         with _only_logged():
             host.add(replace(new, time=now), _continued(memory, comparison.outcome))
     return StoredFile(broken if held else None, failure)
@@ -236,11 +239,11 @@ def _hold_before_break(
     if broken is None or (memory.forgotten is not None and _has_witness(destination, parcel.cluster, previous, saved)):
         return previous, broken, ()
     names = _names_of_undone(memory.remembered, state)
-    reported = _reported(destination, _by_name(parcel.cluster), is_reverted=broken.kind is BreakKind.REVERTED)
+    reported = _reported(destination, by_name(parcel.cluster), is_reverted=broken.kind is BreakKind.REVERTED)
     if previous not in reported:
         names |= {previous, *(record.file for record in earlier[-1:])}
     else:
-        names |= {previous}.intersection(_held_backups(destination))  # a killed run may have stored this hold
+        names |= {previous}.intersection(held_backups(destination))  # a killed run may have stored this hold
         if broken.has_left_history:  # the known break does not explain that etcd is behind a backup made since
             names |= {record.file for record in earlier[-1:] if record.revision > state.revision} - reported
     held = tuple(record.file for record in earlier if record.file in names)
@@ -264,7 +267,7 @@ def _has_witness(destination: Destination, cluster: Origin, forgotten: str, save
 
 def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
     """The names of the backups of `cluster` that nothing was compared with, as `points_before_gaps`."""
-    own = {one.file.name: one for one in holdings.backups if _by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
+    own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
     held = {name for name, backup in own.items() if backup.file.is_held}
     waiting = uncompared_files(holdings.backups, holdings.released) - held - {backup.name for backup in remembered}
 
@@ -285,26 +288,37 @@ def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[
 
 
 def gap_findings(
-    holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup]
+    holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup], max_key_loss: float = MAX_KEY_LOSS
 ) -> tuple[Finding, ...]:
-    """A finding for each of the `files_before_gaps`, and one if the host keeps no memory. `name` is the destination for people."""
-    own = (one for one in holdings.backups if _by_name(cluster).whose(one.origin) is Whose.OWN)
+    """A finding for each of the `files_before_gaps` with a sign of loss, and one if the host keeps no memory.
+
+    `name` is the destination for people.
+    """
+    own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
+    backups = stored_backups(own.values())
+    measures = {
+        file: Measures(keys=one.recorded.keys, revision=one.record.revision, cluster_id=one.origin.cluster)
+        for file, one in own.items()
+        if one.record is not None
+    }
+    certain = (one for one in own.values() if by_name(cluster).whose(one.origin) is Whose.OWN)
+    findings = forgetful_findings(name, stored_backups(certain))
     before = files_before_gaps(holdings, cluster, remembered)
-    return forgetful_findings(name, stored_backups(own)) + tuple(
-        uncompared_finding(
-            name, file.name, file.saved, release=f"create the empty file {file.name}{RELEASE_SUFFIX} beside it"
-        )
-        for file in (backup.file for backup in holdings.backups)
-        if file.name in before
-    )
+    for last in (backup for backup in backups if backup.id in before):
+        if sign := sign_of_loss(last, backups, measures, max_key_loss):
+            kept = KeptBackup(
+                name=last.id, source=last.id, since=last.time, until=sign.time, counts=sign.counts, is_plain=True
+            )
+            findings += (
+                uncompared_finding(name, kept, release=f"create the empty file {last.id}{RELEASE_SUFFIX} beside it"),
+            )
+    return findings
 
 
 def is_held_on_suspicion(destination: Destination, backup: str) -> bool:
     """Whether the hold of `backup` rests only on the number of keys. Raises the errors of the storage."""
-    with contextlib.suppress(errors.BlobNotFound, errors.BlobTooLarge):
-        reason = read_all(destination.store, backup + HOLD_SUFFIX, limit_bytes=LONGEST_BYTES)
-        return is_suspicion_hold(reason.decode(errors="replace"))
-    return False
+    hold = read_hold(destination, backup)
+    return hold.kind.is_suspicion or bool(hold.progress)
 
 
 def _reported(destination: Destination, cluster: Origin, *, is_reverted: bool) -> set[str]:
@@ -333,7 +347,7 @@ def released_files(destination: Destination, cluster: Origin = ANY) -> frozenset
     holdings = examine(destination, cluster)
     releases = releases_of(holdings.backups, holdings.released)
     accepted = before_breaks(stored_backups(holdings.backups), releases.breaks).union(releases.backups)
-    return frozenset(accepted.difference(_held_backups(destination)))
+    return frozenset(accepted.difference(held_backups(destination)))
 
 
 def revert_findings(destination: Destination, name: str, host: LastBackups) -> list[Finding]:
@@ -341,7 +355,7 @@ def revert_findings(destination: Destination, name: str, host: LastBackups) -> l
     memory = host.recall(partial(_own_files_since, destination))
     forgotten = memory.forgotten
     if forgotten is None or forgotten.id in {
-        *_held_backups(destination),
+        *held_backups(destination),
         *_reported(destination, ANY, is_reverted=True),
     }:
         return []
@@ -350,28 +364,6 @@ def revert_findings(destination: Destination, name: str, host: LastBackups) -> l
         return []
     evidence = f"after the backup {forgotten.id}, {BreakKind.REVERTED.value}; the next backup holds it"
     return [HISTORY_BREAK.at(name, evidence, remedy=AFTER_UNHELD_BREAK)]
-
-
-def break_findings(destination: Destination, name: str, cluster: Origin) -> list[Finding]:
-    """A finding for each held backup of `cluster`. `name` is the destination for people. Raises the errors of the storage."""
-    return [
-        _break_finding(destination, name, backup)
-        for backup in _held_backups(destination)
-        if _by_name(cluster).whose(origin_at(destination, backup)) is not Whose.ANOTHER
-    ]
-
-
-def _break_finding(destination: Destination, name: str, backup: str) -> Finding:
-    if_intended = f"delete the file {backup}{HOLD_SUFFIX} beside the backup"
-    if is_held_on_suspicion(destination, backup):
-        evidence = f"the backup {backup} is held: {encode_hold_reason(BreakKind.KEYS_LOST)}"
-        folder, mark, parameters = destination.store.location.partition("?")
-        return suspicion_finding(name, evidence, f"{folder.rstrip('/')}/{backup}{mark}{parameters}", if_intended)
-    return HISTORY_BREAK.at(
-        name,
-        f"the backup {backup} is held: after this backup, etcd was emptied, restored or reverted",
-        remedy=f"to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, {if_intended}",
-    )
 
 
 def digest_of(record: BackupRecord) -> str:
@@ -385,21 +377,11 @@ def _names_of_undone(remembered: Sequence[LastBackup], state: Fingerprint) -> se
     return {backup.name for backup in remembered[:-1] if any(recovery.covers(backup.id) for recovery in undone)}
 
 
-def _by_name(cluster: Origin) -> Origin:
-    """An emptied or restored etcd may have another id. Its name in backstay.toml stays."""
-    return Origin(name=cluster.name) if cluster.name else cluster
-
-
 def _earlier_records(destination: Destination, parcel: Parcel) -> list[BackupRecord]:
-    cluster = _by_name(parcel.cluster)
+    cluster = by_name(parcel.cluster)
     records = (backup.record for backup in examine(destination).backups if cluster.whose(backup.origin) is Whose.OWN)
     earlier = (record for record in records if record is not None and record.file != parcel.record.file)
     return sorted(earlier, key=lambda record: record.saved)
-
-
-def _held_backups(destination: Destination) -> list[str]:
-    names = {blob.name for blob in destination.store.list(PREFIX)}
-    return sorted(name for name in names if name + HOLD_SUFFIX in names)
 
 
 def _release_accepted(
@@ -431,7 +413,7 @@ def _release_accepted(
         own = (backup.fingerprint() for backup in remembered if backup.name == held)
         return ends_suspicion(state, digests[held], next(own, None), limit)
 
-    for name in filter(is_settled, digests.keys() & _held_backups(destination)):
+    for name in filter(is_settled, digests.keys() & held_backups(destination)):
         destination.store.delete(name + HOLD_SUFFIX)
     if all(state.recoveries_since(last.state) for last in remembered[-1:]):
         holdings = examine(destination)

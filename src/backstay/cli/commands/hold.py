@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from datetime import datetime
+from typing import TYPE_CHECKING
 
 import click
 
@@ -11,9 +13,10 @@ from backstay import errors
 from backstay.backups.retention.mark import require_maintainer
 from backstay.backups.retention.object_lock import lock_held
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
-from backstay.cli.options.shared import given_time, switch_option
+from backstay.cli.options.shared import chosen_file, given_time, switch_option
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.tables import columns
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
@@ -25,7 +28,11 @@ from backstay.repository.points.selection import choose_point
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import same_holds
 from backstay.repository.retention.holds import LONGEST_REASON, Hold, put_hold, read_holds, release_hold
+from backstay.resolve.repositories import Access
 from backstay.resolve.retention_policy import with_entry_of
+
+if TYPE_CHECKING:
+    from backstay.backups.agent.status import ClusterStatus
 
 
 def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:
@@ -143,6 +150,7 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 
 @repository_command(
     examples="""
+    backstay hold remove --reason "cleaned up"
     backstay hold remove /mnt/backups 5d1c9f3a77e2b014 --reason "the upgrade is done"
     backstay hold remove /mnt/backups cf999661f967bdaf-42 --reason "cp3 was retired"
     """,
@@ -154,16 +162,84 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
     metavar="TEXT",
     help="Why the protection ends; everybody who can read the storage can read this text.",
 )
-@click.argument("hold", metavar="HOLD")
-def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
-    """End the protection of a backup of REPO. HOLD is an id from `backstay hold list`. The repository records who ended it.
+@cluster_option
+@click.option(
+    "--at", default="", metavar="TIME", help="Without HOLD: of several losses, the one after the backup of this time."
+)
+@click.argument("repository", required=False, default="", metavar="[REPO]")
+@click.argument("hold", required=False, metavar="[HOLD]")
+def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str, at: str) -> int:
+    """Accept the loss that `backstay status` shows, or end one protection. The repository records who did it.
 
+    Without HOLD, the backup before that loss may expire in all repositories of its cluster. Holds that a person has made stay.
+    The exit status is 3 if a repository could not be changed.
+
+    HOLD is an id from `backstay hold list`, and concerns only REPO.
     HOLD can also be the id of a backup that stays because no later backup was compared with it; `backstay list` names these.
     Even if the backup has expired, `retention sweep` keeps it for one more day by default.
     """
-    now = call.now()
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+    if hold is None:
+        return _accept_loss(call, cluster, given_time(at, "--at") if at else None, reason)
+    if at or cluster:
+        raise errors.USAGE.error("--at and --cluster choose a loss, so they cannot be combined with HOLD")
+    _remove_by_id(call, hold, reason)
+    return ExitStatus.OK
+
+
+def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason: str) -> int:
+    from backstay.resolve.accepted_loss import choose_event, give_up
+
+    statuses, access = _read_statuses(call, cluster)
+    unread = [(copy.name, copy.failure) for status in statuses for copy in status.copies if copy.failure is not None]
+    if unread and not any(status.events for status in statuses):
+        raise unread[0][1]
+    status, event = choose_event(statuses, at)
+    locations = {copy.name: copy.location for copy in status.copies}
+    failures = {name: problem for name, problem in unread if name in locations}
+    for finding, kept in () if call.dry_run else event.kept.items():
+        try:
+            give_up(kept, locations[finding.subject], access, reason, call.now())
+        except errors.BackstayError as problem:
+            failures[finding.subject] = problem
+    if not (done := [place for place in event.places if place not in failures]):
+        raise failures[event.places[0]]
+    word, sentence = "Would accept" if call.dry_run else "Accepted", event.sentence(status.now)
+    call.show(
+        {
+            "cluster": status.cluster,
+            "event": sentence,
+            "repositories": [*done],
+            "reason": reason,
+            "changed": not call.dry_run,
+        },
+        lambda: wrapped_lines(f"{word}: {sentence}.\nIn {' and '.join(done)}, this no longer protects a backup."),
+    )
+    for name, failure in failures.items():
+        call.reporting.warn(f"{name} was not changed, so repeat the command later: {failure}", code=failure.kind.code)
+    return ExitStatus.WARNINGS if failures else ExitStatus.OK
+
+
+def _read_statuses(call: RepositoryCall, cluster: str) -> tuple[list[ClusterStatus], Access]:
+    """The clusters of REPO or of backstay.toml, each with all its repositories, and the access to these."""
+    from backstay.cli.output.repository_status import repository_statuses
+    from backstay.config.parser import load
+    from backstay.resolve.status.configured import configured_statuses
+
+    named = with_entry_of(call.location, call.access).named if call.location else None
+    if call.location and named is None:
+        return repository_statuses(call.location, cluster, call.access, call.reporting), call.access
+    file = chosen_file(call.access.config)
+    access = replace(call.access, named=None).of(load(file))
+    statuses = configured_statuses([file], cluster, 1.0, access, call.reporting)
+    if named is not None:
+        statuses = [status for status in statuses if any(copy.name == named.entry.name for copy in status.copies)]
+    return statuses, access
+
+
+def _remove_by_id(call: RepositoryCall, hold: str, reason: str) -> None:
+    now = call.now()
     with call.opened() as opened:
         if "-" in hold:
             _release_backup(call, opened, hold, reason)

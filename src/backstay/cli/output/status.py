@@ -9,12 +9,14 @@ from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
 from backstay.backups.agent.status_summary import headline, retirement_text, summary, worst_first
 from backstay.cli.output.backups import level_text
+from backstay.cli.output.events import event_text
 from backstay.cli.output.findings import findings_table
 from backstay.cli.output.line_wrap import is_screen, paragraph
 from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.cli.output.times import day, moment, time_cell
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
+from backstay.history.events import Event, joined, one_per_event
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.text.plural import counted
 from backstay.text.times import age_text
@@ -68,7 +70,8 @@ def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
             "-" if cluster.lost_now is None or cluster.retired else age_text(cluster.lost_now),
             "-" if cluster.newest is None else time_cell(cluster.newest),
             next(
-                map(str, cluster.troubles), retirement_text(cluster.retired, cluster.now) if cluster.retired else "OK"
+                map(str, joined(cluster.troubles, cluster.now)),
+                retirement_text(cluster.retired, cluster.now) if cluster.retired else "OK",
             ),
         )
         for cluster in clusters
@@ -77,9 +80,11 @@ def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
 
 
 def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
-    problems = cluster.troubles
+    problems = one_per_event(cluster.troubles)
+    ended = [event for event in cluster.events if event.is_over and event.is_news(cluster.now)]
     parts = [
-        "\n".join(paragraph(printable(line)) for line in _verdict(cluster, problems)),
+        "\n".join(_problems(cluster, problems)) or "\n".join(paragraph(printable(line)) for line in _verdict(cluster)),
+        *(event_text(event, cluster.now) for event in ended),
         "\n".join(paragraph(printable(line)) for line in _etcd_lines(cluster)),
         pairs(list(_facts(cluster))),
         columns(_HEADER, [_row(copy, verbose=verbose) for copy in cluster.copies]),
@@ -88,20 +93,29 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
         parts.append(findings_table(cluster.findings))
     elif hidden := problems[_PROBLEMS_SHOWN:]:
         parts.append(f"-v shows {counted(len(hidden), 'more problem')}, and the next step for each.")
-    elif len({problem.remedy for problem in problems}) > 1:
+    elif _has_further_steps(problems):
         parts.append("-v shows the next step for each problem.")
-    elif notes := len(cluster.findings) - len(problems):
+    elif notes := len(cluster.findings) - len(cluster.troubles):
         parts.append(f"-v shows {counted(notes, 'note')} on how to make the backups safer.")
     return "\n\n".join(filter(None, parts))
 
 
-def _verdict(cluster: ClusterStatus, problems: Sequence[Finding]) -> Iterator[str]:
+def _problems(cluster: ClusterStatus, problems: Sequence[Finding | Event]) -> Iterator[str]:
     for problem in problems[:_PROBLEMS_SHOWN]:
-        yield f"{_label(problem)}: {problem.subject}: {problem.evidence} [{problem.code}]"
+        if isinstance(problem, Event):
+            yield event_text(problem, cluster.now)
+            continue
+        yield paragraph(printable(f"{_label(problem)}: {problem.subject}: {problem.evidence} [{problem.code}]"))
         if problem is problems[0] and problem.remedy:
-            yield f"NEXT: {problem.remedy}"
-    if problems:
-        return
+            yield paragraph(printable(f"NEXT: {problem.remedy}"))
+
+
+def _has_further_steps(problems: Sequence[Finding | Event]) -> bool:
+    shown = {problem.remedy for problem in problems[:1] if isinstance(problem, Finding)}
+    return any(isinstance(problem, Finding) and problem.remedy not in shown for problem in problems)
+
+
+def _verdict(cluster: ClusterStatus) -> Iterator[str]:
     if cluster.retired is not None:
         yield f"No backups are expected: the cluster was {retirement_text(cluster.retired, cluster.now)}."
         return

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 
 from backstay.backups.agent.repository_state import is_in_future
@@ -12,6 +13,7 @@ from backstay.doctor.rule import check
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import Unknown, known
+from backstay.history.events import joined
 from backstay.repository.retention.break_holds import Suspicion, suspicion_finding
 
 _MOST_NAMED = 5
@@ -59,8 +61,7 @@ KEYS_GONE = declare(
     Severity.WARNING,
     "The number of users' keys has fallen by more than `max_key_loss` allows. That may be an accident, or a planned deletion. The "
     "last backup before it is held until you decide. `backstay status` calls this history-break.",
-    "see what is missing with `sudo backstay kube lost`; if that was intended, remove the hold that "
-    "`backstay hold list REPO` shows",
+    "see what is missing with `sudo backstay kube lost`; if that was intended, run `backstay hold remove --reason TEXT`",
 )
 BACKUP_FILES = declare(
     "backup-files",
@@ -103,9 +104,12 @@ def _named_files(facts: Facts) -> Iterator[Finding]:
 @check("backups", "age and state of the newest backup")
 def backups(facts: Facts) -> Iterator[Finding]:
     """Repositories are judged by the verdict of `backstay status`. Its errors are warnings here, because etcd is not broken."""
-    for trouble in (*known(facts.backup_troubles), *_unheld_suspicion(facts)):
+    troubles = [
+        replace(trouble, code=KEYS_GONE.code) if isinstance(trouble, Suspicion) else trouble
+        for trouble in (*known(facts.backup_troubles), *_unheld_suspicion(facts))
+    ]
+    for trouble in joined(troubles, facts.now):
         code = BACKUP_FAILING.code if trouble.code == ATTEMPT_FAILED.code else trouble.code
-        code = KEYS_GONE.code if isinstance(trouble, Suspicion) else code
         yield Finding(code, min(trouble.severity, Severity.WARNING), trouble.subject, trouble.evidence, trouble.remedy)
     yield from _named_files(facts)
     if facts.installation is None or isinstance(facts.backups, Unknown):

@@ -16,6 +16,7 @@ from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.etcd.messages.results import Member
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
+from backstay.history.events import joined
 from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded
 from backstay.host.discovery import InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
@@ -213,7 +214,7 @@ def clusters(facts: Facts) -> Iterator[Finding]:
     elif own is not None and isinstance(earlier := facts.earlier, EarlierHistory) and not earlier.suspected:
         evidence = f"since the backup {earlier.source}, {earlier.why}"
         yield CLUSTER_EMPTIED.at(f"cluster {hex_id(own.cluster_id)}", evidence)
-    yield from known(facts.breaks)
+    yield from joined(known(facts.breaks), facts.now)
     absent = [peer.name for peer in facts.peers if not peer.listens]
     if absent and own is not None and own.serves and own.is_restored and len(own.members) == 1:
         yield MEMBERS_NOT_JOINED.at(

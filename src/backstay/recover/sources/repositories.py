@@ -31,7 +31,7 @@ from backstay.repository.lineage.stale_backups import hidden_by_stale
 from backstay.repository.points.companions import CompanionFile, companions_of, contents_of
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import read_break_holds, recovery_that_released
+from backstay.repository.retention.break_holds import has_most_keys_back, read_break_holds, recovery_that_released
 from backstay.repository.retention.pins import reserved
 from backstay.runtime.clock import Clock
 from backstay.sources.repository.open import open_state
@@ -71,7 +71,8 @@ class Backups:
             for hold in read_break_holds(self.repository):
                 if hold.release is None or recovery_that_released(hold) in self.rolled_back:
                     held.update(hold.points)
-                    proven.update(() if is_suspicion_hold(hold.reason) else hold.points)
+                    if not is_suspicion_hold(hold.reason) and not has_most_keys_back(self.repository, hold):
+                        proven.update(hold.points)
         uncompared = {
             point.id
             for cluster in {point.cluster for point in self.points}

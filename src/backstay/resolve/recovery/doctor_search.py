@@ -25,7 +25,7 @@ from backstay.history.last_backups import LastBackup
 from backstay.host import Host
 from backstay.host.discovery import EtcdHost, Installation, discover
 from backstay.policy.key_loss import MAX_KEY_LOSS
-from backstay.repository.retention.break_holds import Suspicion
+from backstay.repository.retention.break_holds import Suspicion, warnings_among
 from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.recovery.configured_backups import (
@@ -144,7 +144,7 @@ def _reaches(options: ConnectionOptions | None, etcd: Installation) -> bool:
 
 def _proven_breaks(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:
     breaks: tuple[Finding, ...] = _ask_copies(cluster, access, host, methodcaller("breaks"))
-    return tuple(finding for finding in breaks if not isinstance(finding, Suspicion))
+    return tuple(finding for finding in warnings_among(breaks) if not isinstance(finding, Suspicion))
 
 
 def _counts_since(cluster: Cluster | None, access: Access, host: Host, time: datetime) -> Iterator[KeyCount]:

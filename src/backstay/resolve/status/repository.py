@@ -17,7 +17,7 @@ from backstay.repository.notes.verification_results import read_facts
 from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.points.store_keys import newest_store_keys
-from backstay.repository.retention.break_holds import break_findings
+from backstay.repository.retention.break_holds import hold_findings
 from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
@@ -50,9 +50,10 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         points = {name: [point for point in catalogue.points if point.cluster == name] for name in names}
         ends = {name: Timeline(repository, own).archive_end() for name, own in points.items()}
         store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
-        breaks = {name: tuple(break_findings(repository, location, name)) for name in names}
+        host = state_of(access, repository)
+        breaks = {name: tuple(hold_findings(repository, location, name, host.deletion_after)) for name in names}
         damaged = damaged_points(repository, catalogue.points)
-        remembered = {name: state_of(access, repository).last_backups(name).read() for name in names}
+        remembered = {name: host.last_backups(name).read() for name in names}
         states = {
             name: with_comparisons(
                 copy_state_of(own, facts, now), repository, catalogue, location, name, remembered[name]

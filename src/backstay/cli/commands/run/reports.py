@@ -12,6 +12,7 @@ from backstay.backups.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
 from backstay.cli import invocation
 from backstay.cli.context import Call
 from backstay.cli.options.shared import Format
+from backstay.cli.output.events import event_text
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
@@ -19,8 +20,9 @@ from backstay.cli.output.tables import Cell, columns
 from backstay.cli.output.times import moment, time_cell, time_plain
 from backstay.daemon.single_run import RunResult
 from backstay.errors import ExitStatus
-from backstay.errors.findings import Severity
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
+from backstay.history.events import find_events, one_per_event
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.text.plural import counted
 from backstay.text.values import size_text
@@ -162,12 +164,18 @@ def _problem_plain(problem: errors.BackstayError) -> dict[str, Plain]:
     return {"code": problem.kind.code, "what": str(problem), "next_step": problem.next_step}
 
 
+def _own_warnings(outcome: CopyOutcome) -> list[Finding]:
+    """Events are left out, because they are printed once for all repositories."""
+    found = one_per_event(list(dict.fromkeys(outcome.findings)))
+    return [one for one in found if isinstance(one, Finding) and one.severity > Severity.NOTE]
+
+
 def _needs_attention(outcome: CopyOutcome) -> bool:
     own = outcome.maintenance
     return (
         outcome.failure is not None
         or bool(outcome.later_failures)
-        or any(found.severity > Severity.NOTE for found in outcome.findings)
+        or bool(_own_warnings(outcome))
         or (own is not None and own.drilled is not None and own.drilled.level != DRILLED)
     )
 
@@ -223,9 +231,11 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
                     f"    no longer marked, because the retention rules keep them now: {outcome.check.recalled}"
                 )
         lines += _own_lines(outcome.maintenance)
-        lines += [f"    {found}" for found in dict.fromkeys(outcome.findings) if found.severity > Severity.NOTE]
+        lines += [f"    {found}" for found in _own_warnings(outcome)]
         if outcome.check_failure is not None:
             lines.append(f"    saved, but not verified, and no old one marked: {outcome.check_failure}")
+    events = find_events(found for outcome in report.outcomes for found in outcome.findings)
+    lines += [event_text(event, report.started) for event in events if event.is_news(report.started)]
     return "\n".join(lines)
 
 

@@ -1,0 +1,55 @@
+"""The deletions that a host follows, beside its fingerprints (docs/formats/history.md).
+
+STATE/history/<cluster>/<destination>/deletion-<backup>      a line of JSON with the `Deletion`, and one with the hashes
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
+
+from backstay.durable import Disk, rewrite
+from backstay.formats.deletion import Deletion
+from backstay.history.deletions import FollowedDeletion
+from backstay.text.typed_json import from_json, to_json
+
+_PREFIX = "deletion-"
+_UNREADABLE = (OSError, ValueError, TypeError)
+
+
+class DeletionFiles:
+    """The files of one cluster in one destination. A damaged one counts as missing, so its backup stays held."""
+
+    def __init__(self, directory: Path, disk: Disk) -> None:
+        self._directory, self._disk = directory, disk
+
+    def summary(self, backup: str) -> Deletion | None:
+        """The deletion after `backup`, without its hashes."""
+        with suppress(*_UNREADABLE), self._file(backup).open("rb") as file:
+            return from_json(Deletion, json.loads(file.readline()))
+        return None
+
+    def read(self, backup: str) -> FollowedDeletion | None:
+        """The deletion after `backup`."""
+        with suppress(*_UNREADABLE):
+            summary, hashes = map(json.loads, self._file(backup).read_bytes().splitlines())
+            deletion = from_json(Deletion, summary)
+            if [group.deleted for group in deletion.groups] == list(map(len, hashes)):
+                return FollowedDeletion(deletion, hashes)
+        return None
+
+    def write(self, followed: FollowedDeletion) -> None:
+        """Replace the file of a deletion. Raises the errors of writing."""
+        lines = f"{json.dumps(to_json(followed.deletion))}\n{json.dumps(followed.hashes)}\n"
+        rewrite(self._disk, self._file(followed.deletion.backup), lines.encode(), mode=0o600)
+
+    def keep_only(self, backups: Collection[str]) -> None:
+        """Remove the files of all other backups."""
+        with suppress(OSError):
+            for file in set(self._directory.glob(f"{_PREFIX}*")) - set(map(self._file, backups)):
+                file.unlink()
+
+    def _file(self, backup: str) -> Path:
+        return self._directory / f"{_PREFIX}{backup}"

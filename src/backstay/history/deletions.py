@@ -1,0 +1,71 @@
+"""Follows the keys of a reported deletion until they are back. Pure.
+
+Warning and keeping are separate. The warning ends when nine of ten keys are back, because controllers give some objects new names.
+A backup stays held until all of its own deleted keys are back, and then for `KEPT_AFTER_RESTORE`: only names are compared, so an
+object that is back may have other content.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from backstay.formats.deletion import DeletedKeys, Deletion
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
+from backstay.history.fingerprint import KeyTable, key_hash
+
+KEPT_AFTER_RESTORE = timedelta(days=30)
+NAMESPACES = "namespaces"
+
+
+class FollowedDeletion(NamedTuple):
+    """A deletion, and the hashes of the keys in each of its groups."""
+
+    deletion: Deletion
+    hashes: Sequence[Sequence[int]]
+
+
+def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported: bool) -> FollowedDeletion:
+    """The counted keys of `backup` that a later state lacks."""
+    present = set(after.hashes)
+    names = {folder.namespace for folder in before.folders}
+    namespaces = {key: name for name in names for key in _keys_of_namespace(name)}
+    gone: dict[tuple[str, str], list[int]] = {}
+    for key, folder in before.counted_keys():
+        if key not in present:
+            gone.setdefault((folder.resource, namespaces.get(key, folder.namespace)), []).append(key)
+    groups = tuple(
+        DeletedKeys(resource=resource, namespace=namespace, deleted=len(keys), missing=len(keys))
+        for (resource, namespace), keys in gone.items()
+    )
+    has_objects = any(before.resources or ()) and _birth_of_cluster(before) == _birth_of_cluster(after)
+    deletion = Deletion(backup=backup, groups=groups, has_objects=has_objects, is_reported=is_reported)
+    return FollowedDeletion(deletion, list(gone.values()))
+
+
+def count_missing(followed: FollowedDeletion, state: KeyTable, now: datetime) -> FollowedDeletion:
+    """`followed` with the number of its keys that `state` lacks. A key that came back, and went again, is missing."""
+    present = set(state.hashes)
+    groups = tuple(
+        replace(group, missing=sum(key not in present for key in keys))
+        for group, keys in zip(followed.deletion.groups, followed.hashes, strict=True)
+    )
+    deletion = replace(followed.deletion, groups=groups)
+    if deletion.is_reported and deletion.restored is None and 10 * deletion.missing <= deletion.deleted:
+        deletion = replace(deletion, restored=now.timestamp())
+    return followed._replace(deletion=deletion)
+
+
+def _keys_of_namespace(name: str) -> list[int]:
+    return [key_hash(prefix + f"{NAMESPACES}/{name}".encode()) for prefix in KUBERNETES_PREFIXES]
+
+
+def _birth_of_cluster(table: KeyTable) -> list[int]:
+    """The revision at which kube-system was created. It changes if somebody deletes all keys behind the API server's back."""
+    return [
+        table.create_revisions[table.hashes.index(key)]
+        for key in _keys_of_namespace("kube-system")
+        if key in table.hashes
+    ]

@@ -1,0 +1,248 @@
+"""One event, one message: joins the findings of all places about the same loss, and says what has happened. Pure.
+
+Holds and ids are bookkeeping. They stay in the findings, for `-v` and JSON.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import OWN, Command, advice, arguments, fragment, options, suggest
+from backstay.formats.break_kind import BreakKind
+from backstay.formats.deletion import Deletion
+from backstay.history.deletions import NAMESPACES
+from backstay.repository.retention.break_holds import KeptBackup, LossFinding
+from backstay.text.plural import counted, plural
+from backstay.text.times import moment_text
+
+_MOST_NAMED = 3
+_LAST_MESSAGE_FOR = timedelta(days=1)
+_HAPPENINGS = {
+    None: "etcd may have lost data",
+    BreakKind.NEW_HOSTS: "etcd may have lost data",
+    BreakKind.WENT_BACK: "etcd was emptied or restored",
+    BreakKind.OTHER_HISTORY: "etcd was emptied or restored",
+    BreakKind.KEYS_LOST: "many keys were deleted",
+    BreakKind.ALL_KEYS_LOST: "all keys of users were deleted",
+    BreakKind.REVERTED: "the host of the backups was reverted (perhaps with etcd)",
+}
+
+
+@dataclass(slots=True)
+class Event:
+    """One loss, with the finding and the backup of each place."""
+
+    kept: dict[Finding, KeptBackup] = field(default_factory=dict)
+    is_alone: bool = True
+    """Whether `hold remove` means this event without --at."""
+
+    @property
+    def finding(self) -> Finding:
+        """The finding whose backup a person should use: a repository before plain files, and then the newest."""
+        return min(self.kept, key=lambda one: (self.kept[one].is_plain, -self.kept[one].since.timestamp()))
+
+    @property
+    def backup(self) -> KeptBackup:
+        return self.kept[self.finding]
+
+    @property
+    def places(self) -> list[str]:
+        return list(dict.fromkeys(finding.subject for finding in self.kept))
+
+    @property
+    def name(self) -> str:
+        """The time of its backup, as `hold remove --at` takes it."""
+        return f"{self.backup.since:%Y-%m-%dT%H:%M:%SZ}"
+
+    @property
+    def is_over(self) -> bool:
+        """Whether enough keys are back for the warning to end."""
+        return self.finding.severity is Severity.NOTE
+
+    @property
+    def deletion(self) -> Deletion | None:
+        return next(filter(None, (kept.deletion for kept in (self.backup, *self.kept.values()))), None)
+
+    def is_news(self, now: datetime) -> bool:
+        """Whether it is a warning, or one that has just ended with keys that are not back."""
+        if not self.is_over:
+            return True
+        found = self.deletion
+        return bool(
+            found and found.missing and found.restored and (now - _LAST_MESSAGE_FOR).timestamp() < found.restored
+        )
+
+    def what(self, *, with_names: bool = True) -> str:
+        """What has happened. The names of namespaces must stay on the host."""
+        if self.deletion is not None:
+            return describe_deletion(self.deletion, with_names=with_names)
+        if self.backup.counts:
+            return "the number of users' keys fell from {} to {}".format(*self.backup.counts)
+        return _HAPPENINGS[self.backup.kind]
+
+    def when(self, now: datetime) -> str:
+        """Such as `between 02:00 and 08:37 UTC`."""
+        since, until = self._times(now)
+        return f"between {since} and {until} UTC"
+
+    def sentence(self, now: datetime, *, with_names: bool = True) -> str:
+        """What has happened and when; or, if it is over, what is not back."""
+        if self.is_over and self.deletion is not None:
+            return _describe_rest(self.deletion, with_names=with_names)
+        return f"{self.what(with_names=with_names)} {self.when(now)}"
+
+    def protection(self, now: datetime) -> str:
+        """The sentence that says where the data is."""
+        return f"The backup of {self._times(now)[0]} has the data, and is protected in {_listed(self.places)}."
+
+    def steps(self, *, with_names: bool = True) -> list[tuple[str, Command]]:
+        """The two ways to end the event, each with a label."""
+        return [self._way_back(with_names=with_names), ("If intended", self.acceptance())]
+
+    def as_finding(self, now: datetime, *, with_names: bool = True) -> Finding:
+        """The whole event as one finding about all its places."""
+        label, command = self._way_back(with_names=with_names)
+        return Finding(
+            code=self.finding.code,
+            severity=self.finding.severity,
+            subject=_listed(self.places),
+            evidence=self.sentence(now, with_names=with_names),
+            remedy=advice("{}: `{}`; if intended: `{}`", label.lower(), command, self.acceptance()),
+        )
+
+    def acceptance(self) -> Command:
+        """The command that gives the data up in all places. It finds those of backstay.toml by itself."""
+        is_configured = len(self.places) > 1 or (self.backup.is_plain and "/" not in self.places[0])
+        place = fragment("") if is_configured else fragment(" {}", self.places[0])
+        at = options("--at", [] if self.is_alone else [self.name])
+        return suggest(OWN, "sudo backstay hold remove{}{}{} --reason intended", place, self._cluster_option, at)
+
+    @property
+    def _cluster_option(self) -> Command:
+        return options("--cluster", filter(None, [self.backup.cluster_to_name]))
+
+    def _way_back(self, *, with_names: bool) -> tuple[str, Command]:
+        kept, deletion = self.backup, self.deletion
+        if kept.kind is None:
+            return "Compare it", suggest(OWN, "sudo backstay recover --plan")
+        if not (kept.kind.is_suspicion or self.is_over or (deletion and deletion.has_objects)):
+            return "Bring it back", suggest(OWN, "sudo backstay doctor")
+        source = state = fragment("{}", kept.source)
+        if not kept.is_plain:
+            source = fragment("{}{}", self.finding.subject, self._cluster_option)
+            if kept.until - kept.since > timedelta(seconds=1):  # otherwise its time may also be that of the next backup
+                state = fragment("{} --at {}", source, self.name)
+        if deletion is not None and not deletion.has_objects:
+            return "See the keys", suggest(OWN, "sudo backstay keys {}", state)
+        names = list(_main_namespaces(deletion)) if deletion and with_names and not self.is_over else []
+        if not names:
+            return "See what", suggest(OWN, "sudo backstay kube lost --from {}", state)
+        selection = arguments(f"namespace/{name}" for name in names) if names[1:] else fragment("-n {}", names[0])
+        return "Bring it back", suggest(OWN, "sudo backstay kube restore {} {}", source, selection)
+
+    def _times(self, now: datetime) -> list[str]:
+        times = self.backup.since, self.backup.until
+        is_short = times[1] - times[0] < timedelta(minutes=1)
+        if all(time.date() == now.date() for time in times):
+            return [time.strftime("%H:%M:%S" if is_short else "%H:%M") for time in times]
+        return [moment_text(time, now, seconds=is_short) for time in times]
+
+
+def find_events(findings: Iterable[Finding]) -> list[Event]:
+    """The events among the `findings` about one cluster, oldest first."""
+    losses = {one: one.kept for one in findings if isinstance(one, LossFinding) and one.kept is not None}
+    events: list[Event] = []
+    for finding in sorted(losses, key=lambda one: losses[one].since):
+        event = next((event for event in events if _belongs_to(event, finding, losses[finding])), None)
+        if event is None:
+            events.append(event := Event())
+        event.kept[finding] = losses[finding]
+    warnings = sum(not event.is_over for event in events)
+    for event in events:
+        event.kept = {one: kept for one, kept in losses.items() if one in event.kept}  # in the order of the places
+        event.is_alone = warnings == 1 and not event.is_over
+    return events
+
+
+def one_per_event(findings: Sequence[Finding]) -> list[Finding | Event]:
+    """`findings` in their order, with each event in the place of its findings."""
+    events = {finding: event for event in find_events(findings) for finding in event.kept}
+    return [events.get(one, one) for one in findings if one not in events or events[one].finding == one]
+
+
+def joined(findings: Sequence[Finding], now: datetime) -> list[Finding]:
+    """`findings` with one finding for each event."""
+    return [one.as_finding(now) if isinstance(one, Event) else one for one in one_per_event(findings)]
+
+
+def _belongs_to(event: Event, finding: Finding, kept: KeptBackup) -> bool:
+    """A place that was away has a longer interval. Those of two losses in a row overlap only while one backup is stored."""
+    other = event.backup
+    if (finding.code, kept.is_deletion) != (event.finding.code, other.is_deletion):
+        return False
+    if own := [same for one, same in event.kept.items() if one.subject == finding.subject]:
+        return own[0].until == kept.until
+    overlap = min(kept.until, other.until) - max(kept.since, other.since)
+    return kept.since == other.since or 2 * overlap > min(kept.until - kept.since, other.until - other.since)
+
+
+def describe_deletion(deletion: Deletion, *, with_names: bool = True) -> str:
+    """Such as `namespace production (9 objects) was deleted`."""
+    main = _main_namespaces(deletion)
+    inside, others = main.total(), deletion.deleted - main.total()
+    if main and main.keys() <= _deleted_namespaces(deletion):
+        names = (
+            f"{plural(len(main), 'namespace')} {_listed(list(main))}" if with_names else counted(len(main), "namespace")
+        )
+        subject, number = f"{names} ({counted(inside, 'object')})", len(main) + others
+    elif main and with_names:
+        subject, number = f"{counted(inside, 'object')} in namespace {_listed(list(main))}", deletion.deleted
+    else:
+        return f"{counted(deletion.deleted, _noun(deletion))} {plural(deletion.deleted, 'was', 'were')} deleted"
+    rest = f" and {counted(others, 'other object')}" if others else ""
+    return f"{subject}{rest} {plural(number, 'was', 'were')} deleted"
+
+
+def _describe_rest(deletion: Deletion, *, with_names: bool) -> str:
+    back = (
+        f"{deletion.deleted - deletion.missing} of {counted(deletion.deleted, f'deleted {_noun(deletion)}')} are back"
+    )
+    rest: Counter[str] = Counter()
+    for group in (group for group in deletion.groups if group.missing and group.resource):
+        rest[f"{group.resource} in {group.namespace}" if with_names and group.namespace else group.resource] += (
+            group.missing
+        )
+    if not rest:
+        return back
+    return f"{back}; not back: {_listed([f'{count} of the {name}' for name, count in rest.most_common()])}"
+
+
+def _main_namespaces(deletion: Deletion) -> Counter[str]:
+    """The deleted namespaces, or else the largest one, with their numbers of deleted keys. None unless they have most keys."""
+    counts: Counter[str] = Counter()
+    for group in (group for group in deletion.groups if group.namespace and deletion.has_objects):
+        counts[group.namespace] += group.deleted
+    deleted = _deleted_namespaces(deletion)
+    for candidates in ([pair for pair in counts.most_common() if pair[0] in deleted], counts.most_common(1)):
+        if 2 * (main := Counter(dict(candidates))).total() > deletion.deleted:
+            return main
+    return Counter()
+
+
+def _deleted_namespaces(deletion: Deletion) -> set[str]:
+    return {group.namespace for group in deletion.groups if group.resource == NAMESPACES}
+
+
+def _noun(deletion: Deletion) -> str:
+    return "object" if deletion.has_objects else "key"
+
+
+def _listed(names: Sequence[str]) -> str:
+    *first, last = (
+        names if len(names) <= _MOST_NAMED + 1 else (*names[:_MOST_NAMED], f"{len(names) - _MOST_NAMED} more")
+    )
+    return f"{', '.join(first)} and {last}" if first else last

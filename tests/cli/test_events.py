@@ -1,0 +1,161 @@
+"""A loss is one event with one message in all repositories, and it has an end."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import shutil
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.runtime.clock import SystemClock
+from backstay.testing import Etcd
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.services.alert_servers import web_hook
+
+NAMESPACE = "/registry/namespaces/webshop"
+SHOP = [NAMESPACE, *(f"/registry/configmaps/webshop/{number}" for number in range(19))]
+PAY = [f"/registry/secrets/pay/{number}" for number in range(6)]
+
+
+class Host(RepositoryCli):
+    """Nightly backups to the repositories `near` and `far`, and to the plain `files`."""
+
+    etcd: Etcd
+    alerts: list[Any]
+    shift = timedelta(0)
+
+    def night(self, *, put: list[str] | None = None, delete: list[str] | None = None, days: int = 1) -> int:
+        with self.etcd.client() as client:
+            for key in put or ():
+                client.kv.put(key.encode(), b"{}")
+            for key in delete or ():
+                client.kv.delete_range(key.encode())
+        self.shift += timedelta(days=days)
+        return self.run("run", "--now")
+
+    def holds(self) -> list[Any]:
+        return [hold for name in ("near", "far") for hold in self.json("hold", "list", name)]
+
+    def held_files(self) -> list[Path]:
+        return list(self.directory.glob("files/*.hold"))
+
+    def accept(self, *options: str) -> int:
+        """Paste the first command that `status` prints for an intended loss."""
+        self.run("status")
+        return self.run(*shlex.split(re.findall(r"If intended: .*?backstay (.*)", self.out)[0]), *options)
+
+    def told(self) -> list[str]:
+        texts = [alert["text"] for alert in self.alerts]
+        self.alerts.clear()
+        return texts
+
+
+@pytest.fixture
+def host(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, etcd: Etcd
+) -> Iterator[Host]:
+    host = Host(tmp_path, capsys)
+    host.etcd, host.alerts = etcd, []
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(SystemClock, "now", lambda _: datetime.now(UTC) + host.shift)
+    monkeypatch.setattr("backstay.cluster.etcd_binary.USUAL_PLACES", ())
+    (tmp_path / "files").mkdir()
+    with web_hook(host.alerts) as hook:
+        host.json(
+            "config", "init", "--to", "near", "--to", "far", "--schedule", "02:00", "--alert", hook, **etcd.environment
+        )
+        file = tmp_path / "backstay.toml"
+        recipient = re.findall(r"age1\w+", host.key.read_text())[0]
+        plain = f'\n[repositories.files]\nlocation = "{tmp_path}/files"\nform = "plain"\nrecipients = ["{recipient}"]\n'
+        file.write_text(file.read_text().replace('"near", "far"]', '"near", "far", "files"]') + plain)
+        assert host.night(put=[*SHOP, *PAY, "/registry/secrets/default/last"]) == 0, host.out + host.err
+        host.told()
+        yield host
+
+
+def test_a_deletion_is_told_once_and_ends_when_everything_is_back(host: Host) -> None:
+    assert host.night(delete=SHOP) == 3
+    assert host.out.count("namespace webshop (20 objects) was deleted") == 1
+    assert host.run("status", "--html", "page.html") == 3
+    assert (
+        host.out.count("WARNING") == 1
+        and "near, far and files" in host.out
+        and "kube restore near -n webshop" in host.out
+    )
+    assert not re.search("[0-9a-f]{16}", host.out)
+    assert Path("page.html").read_text().count("(20 objects) was deleted") == 1
+    host.run("status", "-o", "json")
+    assert [one["subject"] for one in json.loads(host.out)[0]["findings"] if one["code"] == "history-break"] == [
+        "near",
+        "far",
+        "files",
+    ]
+    (alert,) = host.told()
+    assert alert.count("20 objects") == 1
+    stored = (file.read_bytes() for name in ("near", "files") for file in Path(name).rglob("*") if file.is_file())
+    assert "webshop" not in alert and not any(b"webshop" in content for content in stored)
+
+    assert (host.night(put=SHOP), host.run("status"), len(host.told())) == (0, 0, 1)
+    host.night(days=29)
+    assert (len(host.holds()), len(host.held_files())) == (2, 1)
+    host.night(days=2)
+    assert not host.holds() and not host.held_files() and not list(host.state.rglob("deletion-*"))
+
+
+def test_the_warning_ends_at_nine_of_ten_keys_and_the_hold_stays(host: Host) -> None:
+    host.night(delete=SHOP)
+    assert host.night(put=[*SHOP[:17], *(f"{key}-new" for key in SHOP[1:])]) == 3
+    assert host.night(put=SHOP[:18]) == 0
+    assert "not back: 2 of the configmaps in webshop" in host.out and "18 of 20" in host.told()[-1]
+    assert host.run("hold", "remove", "--reason", "pasted from the old warning") == 2
+    assert (host.night(days=2), "not back" in host.out) == (0, False)
+    assert [hold["until"] for hold in host.holds()] == [None, None] and host.held_files()
+
+
+def test_one_command_accepts_one_event_everywhere_and_leaves_the_holds_of_people(host: Host) -> None:
+    host.json("hold", "add", "near", "--reason", "audit")
+    host.night(delete=SHOP)
+    host.night(delete=PAY)
+    assert host.run("hold", "remove", "--reason", "which one?") == 2
+    assert (host.accept("--dry-run"), len(host.holds())) == (0, 5)
+    assert (host.accept(), host.run("status")) == (0, 3)
+    assert "webshop" not in host.out and "6 objects in namespace pay" in host.out
+    away = Path("far").rename("away")
+    assert host.accept() == 3
+    away.rename("far")
+    assert (host.accept(), host.run("status")) == (0, 0)
+    assert [hold["reason"] for hold in host.holds()] == ["audit"] and not host.held_files()
+
+
+@pytest.mark.parametrize(("deleted", "status"), [(SHOP[:3], 0), (SHOP, 3)])
+def test_a_replaced_node_is_a_warning_only_with_a_sign_of_loss(host: Host, deleted: list[str], status: int) -> None:
+    host.night()
+    shutil.rmtree(host.state / "history")
+    for memory in host.state.glob("*/point-*"):
+        memory.unlink()
+    assert (host.night(delete=deleted), host.night(), host.run("status")) == (status,) * 3
+    assert host.out.count("from 27 to 7") == bool(status)
+    assert any(backup["stays_because"] for backup in host.json("list", "near"))
+    assert not status or (host.accept(), host.run("status")) == (0, 0)
+
+
+def test_the_first_page_shows_how_things_are_and_its_chart_needs_no_key(host: Host) -> None:
+    def tones() -> list[str]:
+        Path("page.html").unlink(missing_ok=True)
+        host.run("status", "--html", "page.html")
+        return re.findall(r'class="verdict (?:\w+ )?(\w+)"', Path("page.html").read_text())
+
+    host.key.unlink()
+    host.night()
+    assert tones() == ["good", "good"]
+    host.night(delete=SHOP)
+    assert tones() == ["bad", "good", "good"]
+    assert re.findall(r'class="keys-line" d="(.*?)"', Path("page.html").read_text())[0].count("V") == 2
+    host.shift += timedelta(days=5)
+    assert tones() == ["bad", "bad", "good"]
