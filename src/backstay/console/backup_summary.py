@@ -24,7 +24,6 @@ from backstay.backups.agent.status_summary import retirement_text, summary
 from backstay.console.backup_list import Backup
 from backstay.console.text_format import moment, span
 from backstay.repository.notes.verification_results import rank
-from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
 
 _NIGHT = timedelta(hours=6)
 """A night begins this long before midnight and ends this long after it, in UTC."""
@@ -79,11 +78,6 @@ def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now:
     codes = _codes(status)
     if COPY_TAMPERED.code in codes:
         return Headline("The backups are damaged, or somebody changed them", code=COPY_TAMPERED.code)
-    if status is not None and status.breaks:
-        what = (
-            "Many keys are gone" if all(isinstance(one, Suspicion) for one in status.breaks) else "etcd has lost data"
-        )
-        return Headline(f"{what}: the last backup before that is held", code=HISTORY_BREAK.code)
     if status is not None and status.retired is not None:
         return Headline(f"The cluster was {retirement_text(status.retired, now)}", next(reversed(backups), None))
     if not backups:

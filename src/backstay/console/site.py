@@ -27,8 +27,10 @@ from backstay.repository.record.segments import read_record
 from backstay.repository.repository import Repository
 from backstay.resolve.buckets import is_address
 from backstay.resolve.clusters import host_root
+from backstay.resolve.connection_options import resolve
 from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
+from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.sources import Sources, find_repository
 from backstay.runtime.clock import Clock, SystemClock
@@ -38,6 +40,7 @@ from backstay.text.values import Revision
 
 FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
+_ANSWER_SECONDS = 3.0
 _LISTED = tuple(prefix for prefix in object_names.PREFIXES if prefix not in (object_names.KEYS, object_names.RUNS))
 LIVE = "live"
 
@@ -171,6 +174,28 @@ class Site:
         """The members of the running etcd. No key is read, so this works without a quorum. Raises the errors of connecting."""
         with self._sources.connect(SilentReporter()) as client:
             return members_of(client)
+
+    def members_behind(
+        self, dataset: Dataset, status: ClusterStatus | None
+    ) -> list[MemberHealth] | errors.BackstayError | None:
+        """The members of the etcd that this host backs up, or the error of asking them; None on any other host."""
+        if status is None or not any(copy.runs for copy in status.copies):
+            return None
+        access = self._sources_of(dataset).access
+        configuration = access.find_configuration()
+        if configuration is None or (cluster := configuration.clusters.get(dataset.cluster)) is None:
+            return None
+        brief = replace(resolve({}, {}), dial_timeout_seconds=_ANSWER_SECONDS, command_timeout_seconds=_ANSWER_SECONDS)
+        brief = replace(brief, password=self._sources.connection.password)
+        try:
+            with Sources(configured_connection(cluster, brief, access.environment), access).connect(
+                SilentReporter()
+            ) as client:
+                return members_of(client)
+        except errors.BackstayError as problem:
+            return (
+                problem if problem.kind.side is errors.Side.CLUSTER else None
+            )  # a missing password says nothing about etcd
 
     def quota(self, dataset: Dataset, objects: Objects) -> int | None:
         """etcd's quota in bytes for the database of a dataset; 0 if it has none, None if it is unknown."""

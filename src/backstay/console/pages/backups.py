@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import timedelta
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -14,6 +15,7 @@ from backstay.backups.agent.status_summary import headline, summary, worst_first
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Drop, failed_ids, is_only_newest_readable, largest_drop, proof, verdict
 from backstay.console.charts import Label, Timeline, marks, percent, timeline
+from backstay.console.glance import backups_tone, etcd_verdict, notice
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Output, Page, Words
 from backstay.console.site import Dataset, Site
@@ -78,6 +80,7 @@ class Picture(NamedTuple):
     drop: str
     """The position of the largest loss of keys; empty if there was none."""
     labels: tuple[Label, ...]
+    has_only_users_keys: bool
 
 
 def page(visit: Visit) -> Answer:
@@ -111,6 +114,11 @@ def status_page(site: Site, statuses: Sequence[ClusterStatus], words: Words) -> 
 def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
     """The values of the template. The table has the backups before the backup `before`, or the newest if `before` is empty."""
     (backups, status), now = site.overview(dataset), site.clock.now()
+    events = [event for event in status.events if event.is_news(now)] if status is not None else []
+    if status is not None:  # each event stands on the page once
+        status = replace(
+            status, findings=tuple(one for one in status.findings if not any(one in event.kept for event in events))
+        )
     said, drop = verdict(backups, status, now), largest_drop(backups, now)
     end = next((number for number, backup in enumerate(backups) if backup.at == before), len(backups))
     spans = dataset.find_spans(status.rpo if status is not None else None)
@@ -119,7 +127,10 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
     rows = _rows(backups[max(0, end - ROWS - 1) : end])[-ROWS:][::-1]
     rows = [row._replace(gap=gaps.get(row.backup.time)) for row in rows]
     return {
+        "notices": [notice(event, backups, now) for event in events],
         "heading": said.sentence,
+        "tone": backups_tone(status, said),
+        "etcd": etcd_verdict(site.members_behind(dataset, status)),
         "about": said.backup,
         "proof": proof(said.backup) if said.backup is not None else "",
         "drop": drop,
@@ -168,7 +179,12 @@ def _rows(backups: Sequence[Backup]) -> list[Row]:
 
 def _picture(backups: Sequence[Backup], entries: Sequence[Entry], spans: Sequence[Span], drop: Drop | None) -> Picture:
     times = [backup.time for backup in backups]
-    line = timeline(times, [backup.keys for backup in backups], spans, top=_TOP, bottom=_BOTTOM)
+    counts = {backup.time: backup.keys for backup in backups}
+    recorded = {one.time: one.keys for one in entries if one.keys is not None and times[0] <= one.time <= times[-1]}
+    is_recorded = None in counts.values() and len(recorded) > 1  # the record needs no key, but counts only users' keys
+    if is_recorded:
+        counts, drop = {time: recorded.get(time) for time in times}, None
+    line = timeline(list(counts), list(counts.values()), spans, top=_TOP, bottom=_BOTTOM)
     made = {
         entry.time for entry in entries if entry.kind is Kind.BACKUP and entry.result == OK and not entry.repository
     }
@@ -182,7 +198,7 @@ def _picture(backups: Sequence[Backup], entries: Sequence[Entry], spans: Sequenc
     shown = [backups[min(first + step, len(backups)) - 1] for first in range(0, len(backups), step)]
     return Picture(
         line, dots(5, 5), dots(4, 4), dots(1, 3, _BAR), dots(-1, 0), tuple(_areas(shown, line)),
-        deleted, line.scale.x(drop.after.time) if drop is not None else "", line.labels,
+        deleted, line.scale.x(drop.after.time) if drop is not None else "", line.labels, is_recorded,
     )  # fmt: skip
 
 
@@ -208,10 +224,12 @@ def _promise(status: ClusterStatus | None) -> Iterator[Kept]:
         yield Kept("Every change until", moment(status.archived), None, "in the archive")
     if rebuilt is not None and rebuilt.seconds is not None:
         took, allowed = timedelta(seconds=rebuilt.seconds), promised.rto if promised is not None else None
-        measured = f"measured on {day(rebuilt.time)} by a drill"
-        yield Kept("Back within", span(took), _share(took, allowed), "; ".join(filter(None, (_of(allowed), measured))))
+        measured = f"on {day(rebuilt.time)}. A recovery also has to restart the control plane"
+        yield Kept(
+            "The last drill took", span(took), _share(took, allowed), "; ".join(filter(None, (_of(allowed), measured)))
+        )
     elif promised is not None:
-        yield Kept("Back within", "never measured", 1.0, f"{span(promised.rto)} promised")
+        yield Kept("The last drill", "none yet", 1.0, f"{span(promised.rto)} promised")
     answering = [copy for copy in status.copies if copy.state is not None]
     if promised is not None and status.copies:
         sites = sorted({copy_status.place.site for copy_status in answering if copy_status.place.site})

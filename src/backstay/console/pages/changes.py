@@ -153,6 +153,10 @@ def page(visit: Visit) -> Answer:
     focus = wanted or (next(iter(found.namespaces)) if len(found.namespaces) == 1 else "")
     gone = [difference for difference in found.differences if _is_gone(difference, focus)]
     others = [difference for difference in found.differences if not _is_gone(difference, focus)]
+    # Without --at, the restore also finds the changes between the backup and the deletion.
+    is_last_accident = (
+        focus in found.namespaces and first.backup is not None and (last.is_running or bool(first.backup.holds))
+    )
     heading, details = _OTHER_CLUSTER if doubt else _heading(found, wanted, first, last)
     return visit.page(
         "changes.html", heading, **frame, heading=heading, details=details, found=found, is_other_cluster=bool(doubt),
@@ -162,7 +166,7 @@ def page(visit: Visit) -> Answer:
         held=[(difference, target_of(visit, difference.entry, first, last)) for difference in found.differences if difference.held],
         rows=[_row(visit, first, last, difference) for difference in others[:MOST_ROWS]], left=max(0, len(others) - MOST_ROWS),
         brief=found.short_lived[:MOST_ROWS], there=[volume for volume in found.volumes if volume.fate is not Fate.DELETED],
-        restore=objects_back(visit, focus, first),
+        restore=objects_back(visit, focus, Moment() if is_last_accident else first),
     )  # fmt: skip
 
 

@@ -1,0 +1,84 @@
+"""The top of the first page: whether the backups and etcd are well, and the events that wait for a person.
+
+Each tone has a colour and a sign in the style sheet. What was not seen is unknown, and never good.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from enum import StrEnum
+from typing import NamedTuple
+
+from backstay.backups.agent.status import ClusterStatus
+from backstay.console.backup_list import Backup
+from backstay.console.backup_summary import Headline
+from backstay.console.member_summary import member_row, members_heading
+from backstay.errors import BackstayError
+from backstay.errors.findings import Severity, worst
+from backstay.history.events import Event
+from backstay.sources.live_members import MemberHealth
+
+
+class Tone(StrEnum):
+    """How well something is. The values are classes of the style sheet."""
+
+    GOOD = "good"
+    UNKNOWN = "unsure"
+    WARNING = "warning"
+    BAD = "bad"
+
+
+class Verdict(NamedTuple):
+    """One sentence with its tone."""
+
+    tone: Tone
+    sentence: str
+
+
+class Notice(NamedTuple):
+    """An event. `between` names the backups before and after it, if this repository has them."""
+
+    title: str
+    details: str
+    steps: Sequence[tuple[str, str]]
+    between: dict[str, str]
+    tone: Tone
+
+
+def backups_tone(status: ClusterStatus | None, headline: Headline) -> Tone:
+    """The tone of the `headline` about the backups."""
+    severity = worst(status.troubles) if status is not None else None
+    if severity is Severity.ERROR or (severity is None and headline.code):
+        return Tone.BAD
+    if severity is Severity.WARNING:
+        return Tone.WARNING
+    return Tone.GOOD if headline.is_verified else Tone.UNKNOWN
+
+
+def etcd_verdict(members: Sequence[MemberHealth] | BackstayError | None) -> Verdict:
+    """What the members have answered; they are None if they were not asked."""
+    if members is None:
+        return Verdict(Tone.UNKNOWN, "Not asked from this host")
+    if isinstance(members, BackstayError):
+        return Verdict(Tone.BAD, _capitalized(members.what))
+    rows = list(map(member_row, members))
+    troubled = sum(bool(row.trouble) for row in rows)
+    tone = Tone.BAD if 2 * troubled >= len(rows) else Tone.WARNING
+    return Verdict(tone if troubled else Tone.GOOD, members_heading(rows))
+
+
+def notice(event: Event, backups: Sequence[Backup], now: datetime) -> Notice:
+    """`event` for the page of the repository with these `backups`."""
+    held = {kept.name for kept in event.kept.values()}
+    first = next((number for number, backup in enumerate(backups[:-1]) if backup.id in held), None)
+    between = {} if first is None else {"from": backups[first].at, "to": backups[-1].at}
+    if event.is_over:
+        title, details, tone = event.sentence(now), event.protection(now), Tone.WARNING
+    else:
+        title, details, tone = event.what(), f"It happened {event.when(now)}. {event.protection(now)}", Tone.BAD
+    return Notice(title=_capitalized(title), details=details, steps=event.steps(), between=between, tone=tone)
+
+
+def _capitalized(sentence: str) -> str:
+    return sentence if sentence.startswith("etcd") else sentence[:1].upper() + sentence[1:]
