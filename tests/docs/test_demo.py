@@ -50,8 +50,9 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             while "Ctrl-C" not in seen:
                 seen += screen.readline()
                 assert "code: " not in seen, seen
-            assert "OK: the last backup" in seen
-            assert "history-break" in seen
+            assert seen.count("WARNING") == 1 and "namespace production (" in seen
+            assert re.search(r"new-key +Opaque", seen) and "OK: " in seen.partition("objects restored")[2]
+            assert not re.search("[0-9a-f]{16}", seen.partition("In another terminal")[0])
             assert "objects restored" in seen
             (link,) = re.findall(r"http://127\S+", seen)
             browser = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
@@ -65,7 +66,7 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             (directory,) = re.findall(r"go to\s+(\S+)", seen)
             text = text_of(page)
             (restored,) = re.findall(r"(\d+) objects restored", seen)
-            assert f"{restored} objects: the" in text
+            assert f"{int(restored) - 1} objects: the" in text, "all but the new Secret"
             first, last = re.findall(r"From (.+? UTC) to (.+? UTC)", text)[0]
             assert first != last and "It happened" in text
             back = html.unescape(re.sub(r"<[^>]*>", "", page.partition('class="command">')[2].partition("</code>")[0]))

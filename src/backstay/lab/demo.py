@@ -38,20 +38,27 @@ class Chapter(NamedTuple):
     """Whether its commands may report that etcd has lost data."""
 
 
+BACK_UP = "backstay run --now"
 STORY = (
     Chapter(
         "Set up encrypted backups to two repositories",
-        ("backstay config init --cluster shop --to backups --to nas", "backstay run --now", "backstay status"),
+        ("backstay config init --cluster shop --to backups --to nas", BACK_UP, "backstay status"),
     ),
     Chapter(
-        "Somebody deletes a namespace, and the next backup notices",
-        ("kubectl delete namespace production", "backstay run --now", "backstay status"),
+        "A Secret is added, and then somebody deletes its namespace",
+        (
+            "kubectl create secret generic new-key -n production --from-literal=key=1234",
+            "kubectl delete namespace production",
+            BACK_UP,
+            "backstay status",
+        ),
         has_loss=True,
     ),
     Chapter(
-        "Bring it back, while the cluster keeps running",
-        ("backstay kube restore near -n production --yes",),
+        "Bring everything back, while the cluster keeps running",
+        ("backstay kube restore near -n production --yes", "kubectl get secret new-key -n production"),
     ),
+    Chapter("The next backup ends the warning", (BACK_UP, "backstay status")),
 )
 CHANGES_PAGE = "shop/changes"
 TO_TRY = (

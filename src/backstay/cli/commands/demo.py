@@ -14,7 +14,7 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
 from backstay.cli.output.terminal import painted, wants_colours
 from backstay.errors import ExitStatus
-from backstay.lab.demo import CHANGES_PAGE, STORY, TO_TRY, SampleCluster, command_of, sample_cluster
+from backstay.lab.demo import BACK_UP, CHANGES_PAGE, STORY, TO_TRY, SampleCluster, command_of, sample_cluster
 from backstay.lab.shell import FOREIGN
 
 _OPENING = (
@@ -64,7 +64,8 @@ def _tell(cluster: SampleCluster) -> None:
         for line in chapter.lines:
             click.echo(painted(f"\n$ {line}", "cyan", wants_colours()))
             first_paragraph, _, _ = cluster.run(chapter, line).partition("\n\n")
-            _say(first_paragraph.partition("\n  ")[0])  # a pipe gets indented details, which a terminal would not show
+            # A pipe gets the details of a run, which a terminal would not show.
+            _say(first_paragraph.splitlines()[0] if line == BACK_UP else first_paragraph)
 
 
 def _open_console(call: Call, cluster: SampleCluster) -> int:

@@ -6,6 +6,7 @@ kubectl: there are no controllers, so a Deployment creates no pods here, and no 
 
 from __future__ import annotations
 
+import base64
 import os
 import sys
 from collections.abc import Iterator
@@ -34,6 +35,7 @@ _WITH_VALUE = (
     "--selector",
     "--grace-period",
     "--timeout",
+    "--from-literal",
 )
 _ENDINGS = (".json", ".yaml", ".yml")
 _ELSEWHERE = ("--kubeconfig", "--context", "--cluster", "--server", "-s")
@@ -125,6 +127,12 @@ def _write(store: ObjectStore, verb: str, arguments: list[str]) -> Iterator[str]
     options, words = _parsed(arguments)
     if verb == "create" and words[:1] in (["namespace"], ["ns"]) and len(words) == 2:
         documents = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": words[1]}}]
+    elif verb == "create" and words[:2] == ["secret", "generic"] and len(words) == 3 and options["literals"]:
+        pairs = (literal.partition("=") for literal in options["literals"])
+        data = {key: base64.b64encode(value.encode()).decode() for key, _, value in pairs}
+        documents = [
+            {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": words[2]}, "type": "Opaque", "data": data}
+        ]
     elif not options["files"]:
         raise Refused(
             f"error: the kubectl of this lab needs a file: kubectl {quoted(verb)} -f FILE"  # house: allow-command
@@ -157,6 +165,7 @@ def _delete(store: ObjectStore, arguments: list[str]) -> Iterator[str]:
 def _parsed(arguments: list[str]) -> tuple[dict[str, Any], list[str]]:
     """The files, the namespace, and the words that are not options."""
     files, words, namespace, is_recursive = [], [], "", False
+    literals = []
     waiting = iter(arguments)
     for argument in waiting:
         name, equals, value = argument.partition("=")
@@ -168,11 +177,13 @@ def _parsed(arguments: list[str]) -> tuple[dict[str, Any], list[str]]:
             files.append(value)
         elif name in ("-n", "--namespace"):
             namespace = value
+        elif name == "--from-literal":
+            literals.append(value)
         elif name in ("-R", "--recursive"):
             is_recursive = value != "false"
         elif not argument.startswith("-"):
             words.append(argument)
-    return {"files": files, "namespace": namespace, "is_recursive": is_recursive}, words
+    return {"files": files, "namespace": namespace, "is_recursive": is_recursive, "literals": literals}, words
 
 
 def _given(options: dict[str, Any]) -> Iterator[dict[str, Any]]:
