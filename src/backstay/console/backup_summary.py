@@ -21,9 +21,11 @@ from backstay.backups.agent.status import (
     ClusterStatus,
 )
 from backstay.backups.agent.status_summary import retirement_text, summary
+from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE
 from backstay.console.backup_list import Backup
 from backstay.console.text_format import moment, span
 from backstay.repository.notes.verification_results import rank
+from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 
 _NIGHT = timedelta(hours=6)
 """A night begins this long before midnight and ends this long after it, in UTC."""
@@ -33,6 +35,11 @@ _PROOFS = {
     "coherent": "Every byte was verified",
     "authentic": "Every byte was verified",
     "intact": "Every byte was verified",
+}
+_FLAWS = {
+    BACKUP_UNREADABLE.code: "cannot decrypt its own values",
+    SNAPSHOT_STALE.code: "may lack the newest writes",
+    BACKUP_INCOMPLETE.code: "lacks a file",
 }
 LARGE_LOSS = 0.05
 """If at least this share of the keys was deleted between two backups, the console links to the comparison.
@@ -90,6 +97,9 @@ def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now:
         return Headline("The newest backup has a time in the future: a clock is wrong", newest, BACKUP_IN_FUTURE.code)
     if status is not None and status.newest is not None and RPO_BREACHED.code in codes:
         return Headline(f"No backup for {span(now - status.newest)}", newest, RPO_BREACHED.code)
+    for code, phrase in _FLAWS.items():
+        if code in codes:
+            return Headline(f"{_subject(newest, now, 'The newest')} {phrase}", newest, code)
     best = _of_last_night([backup for backup in backups if backup.id not in failed], now) or newest
     if rank(best.level) > 0:
         found = Headline(f"{_subject(best, now, 'The newest')} is good", best)

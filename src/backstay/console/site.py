@@ -193,9 +193,8 @@ class Site:
             ) as client:
                 return members_of(client)
         except errors.BackstayError as problem:
-            return (
-                problem if problem.kind.side is errors.Side.CLUSTER else None
-            )  # a missing password says nothing about etcd
+            # A missing password says nothing about etcd.
+            return problem if problem.kind.side is errors.Side.CLUSTER else None
 
     def quota(self, dataset: Dataset, objects: Objects) -> int | None:
         """etcd's quota in bytes for the database of a dataset; 0 if it has none, None if it is unknown."""

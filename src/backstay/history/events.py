@@ -20,6 +20,7 @@ from backstay.text.plural import counted, plural
 from backstay.text.times import moment_text
 
 _MOST_NAMED = 3
+_SAME_RUN = timedelta(seconds=10)
 _LAST_MESSAGE_FOR = timedelta(days=1)
 _HAPPENINGS = {
     None: "etcd may have lost data",
@@ -42,8 +43,9 @@ class Event:
 
     @property
     def finding(self) -> Finding:
-        """The finding whose backup a person should use: a repository before plain files, and then the newest."""
-        return min(self.kept, key=lambda one: (self.kept[one].is_plain, -self.kept[one].since.timestamp()))
+        """The finding whose backup a person should use: a repository before plain files, and the first place of the last run."""
+        oldest = max(kept.since for kept in self.kept.values()) - _SAME_RUN
+        return min(self.kept, key=lambda one: (self.kept[one].is_plain, -min(self.kept[one].since, oldest).timestamp()))
 
     @property
     def backup(self) -> KeptBackup:

@@ -131,6 +131,7 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
         "heading": said.sentence,
         "tone": backups_tone(status, said),
         "etcd": etcd_verdict(site.members_behind(dataset, status)),
+        "assessed": status.assessed if status is not None else "",
         "about": said.backup,
         "proof": proof(said.backup) if said.backup is not None else "",
         "drop": drop,
