@@ -96,6 +96,8 @@ def test_a_deletion_is_told_once_and_ends_when_everything_is_back(host: Host) ->
         "far",
         "files",
     ]
+    host.run("doctor", **host.etcd.environment)
+    assert "WARN:  namespace webshop (20 objects)" in host.out and host.out.endswith("restore near -n webshop\n")
     (alert,) = host.told()
     assert alert.count("20 objects") == 1
     stored = (file.read_bytes() for name in ("near", "files") for file in Path(name).rglob("*") if file.is_file())
@@ -105,7 +107,9 @@ def test_a_deletion_is_told_once_and_ends_when_everything_is_back(host: Host) ->
     host.night(days=29)
     assert (len(host.holds()), len(host.held_files())) == (2, 1)
     host.night(days=2)
-    assert not host.holds() and not host.held_files() and not list(host.state.rglob("deletion-*"))
+    assert not host.holds() and not host.held_files()
+    host.night()
+    assert not list(host.state.rglob("deletion-*"))
 
 
 def test_the_warning_ends_at_nine_of_ten_keys_and_the_hold_stays(host: Host) -> None:

@@ -30,10 +30,11 @@ class Tone(StrEnum):
 
 
 class Verdict(NamedTuple):
-    """One sentence with its tone."""
+    """One sentence with its tone, and further lines."""
 
     tone: Tone
     sentence: str
+    details: Sequence[str] = ()
 
 
 class Notice(NamedTuple):
@@ -56,8 +57,19 @@ def backups_tone(status: ClusterStatus | None, headline: Headline) -> Tone:
     return Tone.GOOD if headline.is_verified else Tone.UNKNOWN
 
 
-def etcd_verdict(members: Sequence[MemberHealth] | BackstayError | None) -> Verdict:
-    """What the members have answered; they are None if they were not asked."""
+def etcd_verdict(members: Sequence[MemberHealth] | BackstayError | None, status: ClusterStatus | None) -> Verdict:
+    """What the `members` answer now, and what `run` has seen between the backups. They are None if they were not asked."""
+    found = _members_verdict(members)
+    if status is None or status.etcd is None:
+        return found
+    summary = _capitalized(status.etcd.summary(status.now))
+    problems = [": ".join(filter(None, (one.evidence, one.remedy))) for one in status.etcd.problems]
+    if problems and found.tone in (Tone.GOOD, Tone.UNKNOWN):
+        return Verdict(Tone.WARNING, summary, problems)
+    return found._replace(details=[summary] if found.tone in (Tone.GOOD, Tone.UNKNOWN) else problems)
+
+
+def _members_verdict(members: Sequence[MemberHealth] | BackstayError | None) -> Verdict:
     if members is None:
         return Verdict(Tone.UNKNOWN, "Not asked from this host")
     if isinstance(members, BackstayError):

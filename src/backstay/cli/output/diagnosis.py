@@ -17,6 +17,8 @@ from backstay.doctor.rule import Check
 from backstay.doctor.subjects.stalls import RECENT_STALL, Background
 from backstay.errors.findings import Finding, Severity, catalogue
 from backstay.errors.suggest import fragment
+from backstay.errors.unknown import known
+from backstay.history.events import Event, find_events
 from backstay.text.plural import counted
 
 COLUMNS = 100
@@ -31,6 +33,11 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     command = diagnosis.next_command.with_note("")
     task = "; ".join(filter(None, (diagnosis.decision, diagnosis.next_command.note, prevention)))
     warning = main_warning(diagnosis.findings) if diagnosis.cause == NONE else None
+    warned = warning_text(warning) if warning is not None else ""
+    if warning is not None and (event := _event_of(warning, facts)) is not None:
+        (_, command), (_, acceptance) = event.steps()
+        warned = f"{warning.evidence}. {event.protection(facts.now)}"
+        task = "; ".join(filter(None, (f"if that was intended: `{acceptance}`", task)))
     answer = [
         *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
         *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),
@@ -39,7 +46,7 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
             diagnosis.proof.sentence if diagnosis.proof is not None else "",
             4 if outcome is None else 3,
         ),
-        *labelled("WARN", warning_text(warning) if warning is not None else "", 4),
+        *labelled("WARN", warned, 4),
         *background_lines(diagnosis.background),
         *labelled("ALSO", "" if verbose else _other_findings(diagnosis, diagnosis.proof or warning), 2),
         *labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
@@ -49,6 +56,11 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
     details = (places, findings_table(diagnosis.findings)) if verbose else ()
     return "\n\n".join(filter(None, (*details, "\n".join(answer))))
+
+
+def _event_of(warning: Finding, facts: Facts) -> Event | None:
+    events = find_events(known(facts.backup_troubles))
+    return next((one for one in events if one.backup.is_deletion and one.sentence(facts.now) == warning.evidence), None)
 
 
 def warning_text(warning: Finding) -> str:

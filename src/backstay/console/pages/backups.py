@@ -130,7 +130,7 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
         "notices": [notice(event, backups, now) for event in events],
         "heading": said.sentence,
         "tone": backups_tone(status, said),
-        "etcd": etcd_verdict(site.members_behind(dataset, status)),
+        "etcd": etcd_verdict(site.members_behind(dataset, status), status),
         "assessed": status.assessed if status is not None else "",
         "about": said.backup,
         "proof": proof(said.backup) if said.backup is not None else "",
