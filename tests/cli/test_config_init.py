@@ -71,7 +71,7 @@ def test_init_and_status_say_what_a_restore_would_lack(host: Host, etcd: Etcd) -
     assert [found["subject"] for found in made["findings"]] == [installed.encryption]
     assert lacking(5) == [("companion-left-out", installed.encryption)]
     encryption.write_text("kind: EncryptionConfiguration\n")
-    host.run("run", "--once", "--cluster", "etcd", status=3)
+    host.run("run", "--once", "--cluster", "etcd")
     assert lacking(0) == []
     Path("backstay.toml").write_text(made["text"].replace("companions =", "# companions ="))
     assert lacking(3) == [("companions-not-configured", "etcd")]

@@ -21,7 +21,7 @@ from backstay import errors
 from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, suggest
 from backstay.etcd.connection_options import CONTAINER_DOMAIN, ConnectionOptions, Credentials, Endpoint
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.repositories import host_root as host_root
+from backstay.resolve.host_root import host_root as host_root
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 from backstay.telemetry.details import tell_detail

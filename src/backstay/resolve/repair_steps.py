@@ -11,7 +11,7 @@ from backstay.backups.create.create import require_ready, trusted_key
 from backstay.backups.create.settings import USUAL_CLUSTER, BackupOptions
 from backstay.backups.repair.apply import replace_files, write_off_backups, write_off_files
 from backstay.backups.repair.transfer import transfer_backups
-from backstay.backups.restore.verify import verify
+from backstay.backups.restore.verify import store_fact, verify
 from backstay.backups.retention.mark import require_maintainer, undelete
 from backstay.backups.retention.object_lock import lock_again, lock_held
 from backstay.errors.findings import Finding, Severity
@@ -24,7 +24,7 @@ from backstay.repository.retention.break_holds import break_findings
 from backstay.resolve.breaks import name_of
 from backstay.resolve.inherited_backup import release_continued
 from backstay.resolve.manual_backup import BackupRequest, ManualBackup
-from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of, store_fact
+from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
 from backstay.resolve.repository_names import configured_cluster
 from backstay.resolve.repository_repair import PlannedRepair
 from backstay.runtime.clock import SystemClock
@@ -213,7 +213,9 @@ class Repair:
             progress=self._progress,
             clock=self._clock,
         )
-        if verified.points and (why := store_fact(repository, self._access, verified, str(Level.REBUILT))):
+        if verified.points and (
+            why := store_fact(repository, state_of(self._access, repository), verified, str(Level.REBUILT))
+        ):
             self.result.warnings.append(f"the result of the verification was not stored in the repository: {why}")
         self.result.left += [str(finding) for finding in verified.all_findings if finding.severity is Severity.ERROR]
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors.known_values import known, known_subjects
+from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
 from backstay.resolve.repository_names import Named
 from backstay.runtime.clock import SystemClock
@@ -24,7 +25,6 @@ from backstay.telemetry import Reporter
 
 if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read a file do not need it
     from backstay.backups.create.host_state import WriterState
-    from backstay.backups.restore.verify import RepositoryVerification
     from backstay.blobs import BlobStore
     from backstay.blobs.location import Location
     from backstay.blobs.wrappers.rate_limit import Rate
@@ -38,7 +38,6 @@ if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read
     from backstay.telemetry import Progress
 
 SYSTEM_STATE = "/var/lib/backstay"
-NO_KEY = "this host has no signing key"
 _STATUS_CACHE = "status-cache"
 _CHECKED = "checked-manifests"
 
@@ -212,11 +211,6 @@ class Access:
 
         files = self.identity_files or (self.environment.get("BACKSTAY_IDENTITY", ""),)
         return IDENTITY_WORD in files
-
-
-def host_root(environment: Mapping[str, str]) -> Path:
-    """The root directory of the host; in a container, the place where that is mounted."""
-    return Path(environment.get("BACKSTAY_HOST_ROOT") or "/")
 
 
 def _rate(kibibytes: int | None) -> Rate | None:
@@ -466,23 +460,6 @@ def remember_trust(access: Access, repository: Repository) -> None:
 
     with suppress(errors.BackstayError):
         state_of(access, repository).see_trust(open_repository(repository.store, ()))
-
-
-def store_fact(repository: Repository, access: Access, verified: RepositoryVerification, level: str) -> str:
-    """Store the result in the repository, signed by this host. Returns an empty text, or why the result was not stored.
-
-    Never raises an error, because a full storage must not hide the result of hours of reading.
-    """
-    from backstay.backups.restore.verify import store_verification
-
-    state = state_of(access, repository)
-    if not verified.points or not state.has_signing_key():
-        return NO_KEY
-    try:
-        store_verification(repository, verified, SystemClock().now(), level, state.signing_key(), os.urandom)
-    except errors.BackstayError as problem:
-        return str(problem)
-    return ""
 
 
 def usual_state_directory(environment: Mapping[str, str], configuration: Configuration | None) -> Path:

@@ -51,26 +51,27 @@ def assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -
 def _assess(current: Answer, store: OpenedStore, settings: BackupSettings) -> Assessed:
     companions, left_out = settings.read_companions()
     files = () if companions is None else companions.files
-    lacking = [finding for finding in lacking_files(settings, left_out) if finding.severity > Severity.NOTE]
+    lacking = [finding for finding in left_out if finding.subject not in settings.given_up]
     readable, complete = _Readable(Answer.UNKNOWN), Answer.UNKNOWN
     if current is not Answer.UNKNOWN or files:  # of a file alone, nobody knows where its keys are
         readable = _check_readable(store, files, settings)
         complete = Answer.NO if lacking else _check_cluster_keys(store, companions)
+    if complete is Answer.YES and any(finding.severity > Severity.NOTE for finding in lacking_files(settings)):
+        complete = Answer.UNKNOWN  # backstay.toml leaves files out, which `status` reports
     findings = (*findings_of(Assessment(current=current), settings.cluster), *readable.findings, *lacking)
     report = AssessmentReport(findings=findings, secrets=readable.secrets, key_files=_hashes(files, _KEYS))
     return Assessed(companions, Assessment(current, readable.answer, complete), report)
 
 
-def lacking_files(settings: BackupSettings, left_out: Iterable[Finding] = ()) -> list[Finding]:
-    """The files that were `left_out`, and those of this host that a backup would lack, unless a person has accepted that."""
-    found = list(left_out)
-    if settings.endpoints:
-        from backstay.backups.companions.gaps import COMPANIONS_NOT_CONFIGURED, gaps
+def lacking_files(settings: BackupSettings) -> list[Finding]:
+    """The files of this host that a backup would lack, unless a person has accepted that."""
+    if not settings.endpoints:
+        return []
+    from backstay.backups.companions.gaps import COMPANIONS_NOT_CONFIGURED, gaps
 
-        found += gaps(settings.root, settings.endpoints, settings.cacert, settings.companions)
-        if settings.keys_elsewhere:
-            found = [finding for finding in found if finding.code != COMPANIONS_NOT_CONFIGURED.code]
-    return [finding for finding in dict.fromkeys(found) if finding.subject not in settings.given_up]
+    found = gaps(settings.root, settings.endpoints, settings.cacert, settings.companions)
+    accepted = (COMPANIONS_NOT_CONFIGURED.code,) if settings.keys_elsewhere else ()
+    return [finding for finding in found if finding.code not in accepted and finding.subject not in settings.given_up]
 
 
 def changed_keys(settings: BackupSettings, kinds: Sequence[str] = _KEYS) -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
@@ -11,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias
 
 from backstay import __version__, errors
+from backstay.backups.create.host_state import WriterState
 from backstay.backups.restore.verify_levels import OBJECTS_UNUSED, POINT_UNAUTHENTIC, PointVerification, PointVerifier
 from backstay.blobs.wrappers.download import DownloadingStore
 from backstay.crypto.signatures import SigningKey
@@ -27,7 +29,7 @@ from backstay.repository.record.entries import OK, Entry, Kind
 from backstay.repository.record.events import record
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.pins import pinned
-from backstay.runtime.clock import Clock
+from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
@@ -35,6 +37,7 @@ from backstay.telemetry import Progress
 if TYPE_CHECKING:  # starting an etcd takes many modules, which only a drill needs
     from backstay.backups.restore.drill import DrillReport
 
+NO_KEY = "this host has no signing key"
 _ROOM_FOR_DOWNLOAD = 10
 """The download may take a tenth of the free space: the restored database needs more."""
 
@@ -135,6 +138,20 @@ def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact
             for point in verified.points
         ),
     )
+
+
+def store_fact(repository: Repository, state: WriterState, verified: RepositoryVerification, level: str) -> str:
+    """Store the result in the repository, signed by this host. Returns an empty text, or why the result was not stored.
+
+    Never raises an error, because a full storage must not hide the result of hours of reading.
+    """
+    if not verified.points or not state.has_signing_key():
+        return NO_KEY
+    try:
+        store_verification(repository, verified, SystemClock().now(), level, state.signing_key(), os.urandom)
+    except errors.BackstayError as problem:
+        return str(problem)
+    return ""
 
 
 def store_verification(

@@ -16,7 +16,7 @@ from backstay.backups.plain.destination import assessment_beside
 from backstay.backups.restore.drill import DrillOptions, DrillReport, drill
 from backstay.backups.restore.drill_backup import drill_point
 from backstay.backups.restore.server_check import ServerAnswer
-from backstay.backups.restore.verify import Drill, verify
+from backstay.backups.restore.verify import Drill, store_fact, verify
 from backstay.backups.restore.verify_levels import POINT_SEALED
 from backstay.cli.commands.verify import MEMBERS
 from backstay.cli.context import Call, own_command
@@ -39,7 +39,7 @@ from backstay.resolve.breaks import warn_of
 from backstay.resolve.buckets import explain_address, local_snapshot
 from backstay.resolve.etcd_program import etcd_for_drills, unused_images
 from backstay.resolve.folders import chosen_snapshot, needs_choice
-from backstay.resolve.repositories import Access, opened_repository, store_fact
+from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.resolve.sources import chosen_point, find_repository, refuse_point
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
@@ -187,7 +187,7 @@ def _drill_repository(
             raise KEY_UNAVAILABLE.error(
                 "none of the given private keys can decrypt this backup", where=f"{location}@{chosen.id}"
             )
-        unstored = store_fact(repository, access, verified, DRILLED)
+        unstored = store_fact(repository, state_of(access, repository), verified, DRILLED)
     if reports:
         report = replace(reports[0], source=f"{location}@{chosen.id}")
     else:

@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from backstay import errors
-from backstay.backups.restore.verify import RepositoryVerification, verify
+from backstay.backups.restore.verify import NO_KEY, RepositoryVerification, store_fact, verify
 from backstay.backups.restore.verify_archive import archive_findings
 from backstay.backups.restore.verify_levels import POINT_SEALED
 from backstay.cli.grammar import TextType
@@ -36,7 +36,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import DRILLED, Fact, rank, read_facts
 from backstay.repository.points.selection import choose_point
 from backstay.resolve.folders import is_folder
-from backstay.resolve.repositories import NO_KEY, store_fact
+from backstay.resolve.repositories import state_of
 from backstay.snapshot.verify import Level
 from backstay.text.plural import counted
 
@@ -176,7 +176,7 @@ def verify_backups(
             if every and subset is None and wanted >= Level.AUTHENTIC:
                 found = archive_findings(opened, points)
                 verified = replace(verified, findings=(*verified.findings, *found))
-            unstored = store_fact(opened, call.access, verified, level) if record else ""
+            unstored = store_fact(opened, state_of(call.access, opened), verified, level) if record else ""
     finally:
         progress.finish()
     call.show(as_data(verified), lambda: as_text(verified, level, call.reporting))
