@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+import shutil
+from datetime import UTC, datetime
 from pathlib import Path
 
+import pyrage
 import pytest
 
 from backstay import errors
+from backstay.backups.companions.collect import collect
+from backstay.backups.plain.companion_archive import pack_companions
+from backstay.backups.plain.file_names import companions_name
+from backstay.crypto.recipients import read_recipients
 from tests.support.backups.protected_host import ProtectedHost
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import PKI, ControlPlane
@@ -111,3 +118,40 @@ def test_the_plan_names_the_release_of_a_backup_from_before_an_upgrade(
         command = notice.split("`")[1].split()
         assert host.run(*command[2:]) == 0, host.err
         assert [path.read_text() for path in tmp_path.glob(f"kubernetes-*/**/{manifest.name}")] == [saved]
+
+
+def test_the_files_beside_a_plain_backup_give_their_key_but_are_not_installed(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    identity, folder = pyrage.x25519.Identity.generate(), tmp_path / "plain"
+    folder.mkdir()
+    (tmp_path / "key").touch(0o600)
+    (tmp_path / "key").write_text(str(identity))
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        use_key(OLD, plane)
+        backup = save(plane, folder / "etcd-backup-20200101-020000.db")
+        files, recipients = collect(plane.root, ["kubeadm"], ())[0], read_recipients([str(identity.to_public())], {})
+        suffix, content = pack_companions(files, recipients, datetime.now(UTC), tmp_path)
+        archive = folder / companions_name(backup.name, suffix)
+        archive.write_bytes(content)
+        use_key(NEW, plane)
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        assert host.plan("--from", backup)["unreadable"]
+        plan = host.plan("--from", backup, "--identity", tmp_path / "key")
+        assert (plan["unreadable"], [file["path"] for file in plan["files"]]) == ([], [FILE])
+    for gone in ("/etc", "/var/lib/etcd"):
+        shutil.rmtree(plane.path(gone))
+    assert host.run("recover", "--from", backup, "--yes") == errors.COMPANIONS_MISSING.exit_status
+    assert archive.name in host.err
+
+
+def test_whoever_accepts_unreadable_objects_is_not_told_that_all_is_well(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        use_key(OLD, plane)
+        old = save(plane, tmp_path / "old.db")
+        use_key(NEW, plane)
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        status = host.run("recover", "--from", old, "--cluster-name", plane.name, "--yes", "--skip-preflight")
+        assert (status, "Not healthy yet: the API server cannot read 3 objects" in host.out) == (4, True), host.err

@@ -239,7 +239,8 @@ class Driver:
     def _next_problem(self, plan: ClusterPlan) -> str:
         """What is still wrong with the cluster after the recovery; "" if the verdict is "healthy"."""
         self._announce("checking the cluster")
-        of_kubectl = self._hosts.run(lambda host: host.call(wait_for_kubectl, self._request.public), self._parts)
+        machines = () if self._hosts.statefulset else self._parts
+        of_kubectl = self._hosts.run(lambda host: host.call(wait_for_kubectl, self._request.public), machines)
         state = observe_members(self._hosts, self._request.public).state
         if any(member.status is Status.RUNS for member in state.members):  # the new backup may keep it busy
             state = observe_members(self._hosts, self._request.public).state

@@ -49,6 +49,7 @@ from backstay.recover.sources.choice import (
 from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.directories import find_directories
 from backstay.recover.sources.member import LocalMember, local_member
+from backstay.recover.sources.plain_companions import refuse_new_host
 from backstay.recover.sources.reader import Reader, Reading, caught
 from backstay.repository.points.companions import CompanionFile
 from backstay.repository.points.selection import LATEST
@@ -345,6 +346,7 @@ class SourceChooser(Closing):
     def saved_files(self) -> Sequence[CompanionFile] | None:
         """The certificates and manifests in the backup; None if the source is not a repository."""
         if self._request.text and not self._search.is_repository(self._request.text):
+            refuse_new_host(Path(self._request.text))
             return None
         named = self._found((), skip_hash_check=False)
         candidates = named.candidates if named is not None else self._search.known(discover(self._host.root), (), None)

@@ -31,7 +31,7 @@ from backstay.recover import (
     plan_join,
 )
 from backstay.recover.distributions.k0s import refuse_new_authorities
-from backstay.recover.host.admin_kubeconfig import BALANCER_SECONDS, why_kubectl_fails
+from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, BALANCER_SECONDS, why_kubectl_fails
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.encryption_keys import KeyPlan, with_keys
 from backstay.recover.host.facts import files_of
@@ -155,7 +155,7 @@ class RecoveryHost:
     def wait_for_kubectl(self) -> str:
         """After a recovery: why kubectl does not work on this host; empty if it does, or if the host has no API server."""
         host, clock = self.tools.host, self.tools.clock
-        if not self.has_api_server():
+        if not host.path(ADMIN_CONF).exists() or not self.has_api_server():
             return ""
         self.tools.progress.begin("trying the API server as kubectl does", None)
         why = why_kubectl_fails(host, clock, BALANCER_SECONDS)

@@ -38,6 +38,7 @@ from backstay.recover.sources.candidate import (
     unreachable,
 )
 from backstay.recover.sources.directories import of_directory
+from backstay.recover.sources.plain_companions import configurations_in
 from backstay.recover.sources.reader import caught
 from backstay.recover.sources.repositories import Backups
 from backstay.repository.archive.timeline import State
@@ -111,6 +112,7 @@ class RecoverySources(Closing):
         self._host, self._clock, self._reporter, self._progress = host, clock, reporter, progress
         self._opened = ExitStack()
         self._listed_backups: list[Backups] = []
+        self._plain_folders: list[Path] = []
         self.own_backups: list[list[LastBackup]] = []
         """What this host remembers of the backups of its etcd, after `recall`."""
         self.state_directory = state_directory_below(host.root, sources.access)
@@ -170,6 +172,7 @@ class RecoverySources(Closing):
         if found.server is not None and found.server.snapshots is not None and found.server.snapshots.exists():
             folders.append(found.server.snapshots)
         self._progress.begin("looking for snapshot files", None)
+        self._plain_folders += [folder for folder in folders if self._why_silent(folder) is None]
         return [
             *candidates,
             *snapshot_files.find_files(self._host, folders, own.directory if own else None, self.silent, found.chosen),
@@ -197,11 +200,13 @@ class RecoverySources(Closing):
         return [replace(stand_in, id=newest.id, options=SourceOptions("FILE"), remembered=newest, time=newest.time)]
 
     def saved_keys(self, first: Callable[[], Sequence[CompanionFile]] = tuple) -> Iterator[str]:
-        """The EncryptionConfigurations among the files `first`, then in each readable backup of the repositories opened so far."""
+        """The EncryptionConfigurations among the files `first`, then in each readable backup at the places seen so far."""
         self._progress.begin("looking for encryption keys in the backups", None)
         for read in (first, *(read for backups in self._listed_backups for read in backups.saved_files())):
             if not isinstance(files := caught(read), BackstayError):
                 yield from (file.content.decode(errors="replace") for file in files if file.listed.kind == ENCRYPTION)
+        for folder in self._plain_folders:
+            yield from configurations_in(folder, self._sources.access.identities())
 
     def _why_silent(self, folder: Path | None) -> BackstayError | None:
         if folder is not None and silent_mounts.is_below(folder, self.silent):
@@ -423,6 +428,7 @@ class RecoverySources(Closing):
             live = Candidate(name=LIVE, kind=Kind.FILE, options=SourceOptions(LIVE), fetch=self._save_live)
             return Found([replace(live, time=self._clock.now())], is_exact=True)
         local = LocalSource(path, skip_hash_check, self.unpacking.log_of(path))
+        self._plain_folders.append(path.parent)
         whole = snapshot_files.of_file(local, changed(path))
         if local.files is not None or (path / "snap").is_dir():
             whole = of_directory(MemberFiles.of(path.resolve(), local.log))

@@ -1,0 +1,44 @@
+"""The archives with certificates and configuration beside the plain backups in a directory of this host.
+
+Nobody has signed them, so a recovery installs none. It takes only keys from them, which prove themselves by decrypting the data.
+"""
+
+from __future__ import annotations
+
+import glob
+import io
+import tarfile
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.companions.paths import ENCRYPTION
+from backstay.backups.plain.file_names import AGE, COMPANIONS, companions_name
+from backstay.crypto.key_slots import AgeIdentity
+
+
+def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Iterator[str]:
+    """The EncryptionConfigurations in the archives that one of `identities` decrypts, the newest first."""
+    for path in sorted(directory.glob(f"*{COMPANIONS}{AGE}"), reverse=True):
+        with suppress(OSError, tarfile.TarError, errors.BackstayError):  # another archive may have the same keys
+            plain = next(filter(None, (identity.decrypt(path.read_bytes()) for identity in identities)), b"")
+            with tarfile.open(fileobj=io.BytesIO(plain), mode="r:") as archive:
+                wanted = (one for one in archive if one.isfile() and one.pax_headers.get("comment") == ENCRYPTION)
+                for file in filter(None, map(archive.extractfile, wanted)):
+                    yield file.read().decode(errors="replace")
+
+
+def refuse_new_host(source: Path) -> None:
+    """Raise `COMPANIONS_MISSING` with the name of the archive, if the backup or folder `source` has one."""
+    found = (
+        source.glob(f"*{COMPANIONS}*")
+        if source.is_dir()
+        else source.parent.glob(companions_name(glob.escape(source.name), "*"))
+    )
+    if (archive := max(found, default=None)) is not None:
+        raise errors.COMPANIONS_MISSING.error(
+            "this host has no control plane, and backstay installs one only from a repository, whose files are signed",
+            next_step=f"the certificates and manifests are in {archive}. Decrypt that tar file, check its content, and unpack "
+            "it in / as root. Then run the same command again",
+        )
