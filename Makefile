@@ -90,6 +90,7 @@ bench: peers ## measure, side by side with etcd's own tools
 	@$(RUN) -m bench.backups
 	@$(RUN) -m bench.kubernetes_repository
 	@$(RUN) -m bench.files
+	@$(RUN) -m bench.doctor
 	@$(RUN) -m bench.server
 	@$(RUN) -m bench.pages
 	@$(RUN) -m bench.repository

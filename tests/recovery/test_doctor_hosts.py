@@ -20,7 +20,7 @@ from tests.support.hosts.three_hosts import Hosts, command, refused
 from tests.support.incidents.recoveries import fill, save
 
 EVERYBODY = ("cp1", "cp2", "cp3")
-SKIPPED = ("--skip", "clock,space,releases,backups")
+SKIPPED = ("--skip", "clock,space,releases,backups,stalls")
 WARNED = 3
 """The first host of such a cluster always gets the warning `manifest-unsealed`."""
 RENEWED = [names for count in range(3) for names in combinations(EVERYBODY, count)]

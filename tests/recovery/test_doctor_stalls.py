@@ -6,6 +6,7 @@ import json
 import random
 import re
 import signal
+import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -16,6 +17,10 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from backstay.recover.peers import accepts
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
+from tests.support.etcd.etcd_process import StartEtcd, free_ports
 from tests.support.harness import peers
 from tests.support.harness.sampling import few
 from tests.support.hosts.laptop import Laptop
@@ -24,8 +29,8 @@ from tests.support.hosts.three_hosts import command
 from tests.support.incidents.ill_cluster import LARGE_PREFIX, IllCluster, ill_cluster
 
 DOCTOR = ("doctor", "--only", "members,stalls", "--quiet", "-o", "json")
-UNKNOWN = ("unknown", "deadline-exceeded", "member-unreachable")
-"""With each of these, doctor says only what it has seen."""
+UNKNOWN = ("unknown", "deadline-exceeded")
+"""With both, doctor says that it does not know the reason."""
 RELEASES = ("3.4.23", "3.5.35", "3.6.16", "3.7.3")
 
 
@@ -114,3 +119,16 @@ def test_the_crashes_of_a_pod_are_read_through_the_api_server(tmp_path: Path) ->
         status, said = pods.run("doctor", "--only", "members,stalls")
     assert (status, said["cause"], said["hosts"][0]["cause"]) == (3, "etcd-crashes", "etcd-crashes")
     assert "describe pod etcd-0" in said["next_command"]
+
+
+def test_a_proxy_is_not_taken_for_a_member(start_etcd: StartEtcd, tmp_path: Path) -> None:
+    etcd, address = start_etcd(peers.newest()), f"127.0.0.1:{free_ports(1)[0]}"
+    flags = (f"--endpoints={etcd.address}", f"--listen-addr={address}", f"--advertise-client-url={address}")
+    laptop: Any = SimpleNamespace(root=Laptop(tmp_path).home)
+    with subprocess.Popen([etcd.peer.etcd, "grpc-proxy", "start", *flags], cwd=tmp_path) as proxy:
+        try:
+            assert wait_until(lambda: accepts(f"http://{address}"), SystemClock(), timeout=60)
+            status, out, _ = command(laptop, *DOCTOR, "--endpoints", f"http://{address}")
+        finally:
+            proxy.kill()
+    assert (status, "hides its members" in json.loads(out)["sentence"]) == (0, True)

@@ -134,6 +134,8 @@ def _without_cause(findings: tuple[Finding, ...], unhealthy: Finding | None, fac
         summary = f"These checks have found no cause, but {unhealthy.evidence}."
     elif facts.stored is not None and not _has_verdict(facts):
         summary = "No error was found in the files. doctor has not checked whether etcd runs."
+    elif facts.own_answer is not None and facts.own_answer.is_proxy:
+        summary = "etcd serves through this proxy, which hides its members. To check them, give their addresses to --endpoints."
     else:
         summary = all_clear(findings)
     return Diagnosis(NONE, summary, findings, next_command=_explain(warning) if warning else NO_COMMAND)

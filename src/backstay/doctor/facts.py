@@ -65,6 +65,8 @@ class Answer:
     raft_index: int
     members: tuple[Member, ...]
     member_id: int = 0
+    is_proxy: bool = False
+    """Whether a proxy has passed the questions on. It does not tell which members there are."""
 
     @property
     def ids(self) -> frozenset[int]:

@@ -27,7 +27,7 @@ from backstay.doctor.subjects import network, quorum, stalls
 from backstay.doctor.subjects.installation import recovery_open
 from backstay.doctor.subjects.members import two_clusters
 from backstay.doctor.subjects.quorum import diverged
-from backstay.doctor.vitals.ailments import Ailment, Course, find_ailments
+from backstay.doctor.vitals.ailments import Ailment, Cause, Course, find_ailments
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
@@ -230,14 +230,17 @@ def with_stalls(diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailm
     homes = {member.id: host for member, host in views if member.is_local}
     rows = {row.host: row for row in diagnosis.hosts}
     for ailment in find_ailments(members):
+        # A member that stands still now and then has looked unreachable to some hosts.
+        are_all_up = ailment.course is Course.OBSERVED and len(members) >= len(rows)
+        explained = (*_UNEXPLAINED, *(_OF_THE_NETWORK if are_all_up and ailment.cause is Cause.PROCESS else ()))
         finding, home = stalls.finding_of(ailment), homes.get(ailment.member.id) if ailment.member else None
         row = rows[home or views[-1][1]]
         row = replace(row, findings=(*row.findings, finding), severity=max(row.severity, finding.severity))
         if ailment.course is not Course.OVER:
             cause, sentence = ailment.cause.value, f"{stalls.summary_of(ailment)} ({finding.evidence})"
-            if home is not None and row.cause in _UNEXPLAINED:
+            if home is not None and row.cause in explained:
                 row = replace(row, cause=cause, sentence=sentence, decision=finding.remedy, next_command="")
-            if diagnosis.cause in _UNEXPLAINED:
+            if diagnosis.cause in explained:
                 command = look(row, ailment) if home is not None or ailment.member is None else ""
                 diagnosis = replace(
                     diagnosis, cause=cause, sentence=sentence, decision=finding.remedy, next_command=command

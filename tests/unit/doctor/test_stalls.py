@@ -140,6 +140,14 @@ def test_the_kubelets_count_stands_for_the_logs_that_it_has_deleted() -> None:
     assert warned(logged(*lives(2), restarts=12)) == ["etcd-crashes cp2"]
 
 
+def test_without_a_log_only_starts_beyond_a_rolling_restart_count() -> None:
+    readings = (Reading(time=TIME - ago, started=TIME - ago - 60, counters=Counters()) for ago in THRICE)
+    periods = tuple(period_until(reading, None) for reading in readings)
+    first, *others = gained({}, {}, {})
+    assert warned([replace(first, periods=periods), *others]) == ["unknown"]
+    assert warned([replace(one, periods=periods) for one in (first, *others)]) == []
+
+
 def test_a_slow_way_from_doctor_blames_no_member() -> None:
     assert warned(watched(answers=(0.4,) * 7, reads=(0.41,) * 7)) == []
     members = watched(answers=(0.001, 2.4, 0.001, 2.5), reads=(0.002,) * 4)
@@ -147,7 +155,7 @@ def test_a_slow_way_from_doctor_blames_no_member() -> None:
 
 
 def test_reads_that_may_wait_for_a_disk_do_not_blame_the_network() -> None:
-    assert warned(watched(Counters(syncs=50, sync_milliseconds=5000), answers=(0.001,) * 9, reads=(0.3,) * 9)) == [
+    assert warned(watched(Counters(syncs=4, sync_milliseconds=2000), answers=(0.001,) * 9, reads=(1.1,) * 9)) == [
         "unknown"
     ]
 

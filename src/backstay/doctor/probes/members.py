@@ -19,6 +19,7 @@ from backstay.doctor.cluster_state import members_of
 from backstay.doctor.facts import Answer, Facts, LiveFacts, OtherEtcd, Peer, StoredFacts
 from backstay.doctor.probes import machine
 from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.subjects.process import REFUSALS
 from backstay.errors import BackstayError
 from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.client import Client
@@ -279,11 +280,17 @@ def _hurried(options: ConnectionOptions) -> ConnectionOptions:
 
 
 def _healths(options: ConnectionOptions, clock: Clock) -> tuple[EndpointHealth, ...]:
-    """The health of the endpoints. A voter that has a leader and still misses the deadline is busy, and gets a second try."""
+    """The health of the endpoints, with a second try if a stall or an election may have spoilt the first."""
     healths = check_health(options, clock=clock)
-    statuses = (health.status for health in healths if health.problem is not None and health.status is not None)
-    is_busy = any(status.leader and not status.is_learner for status in statuses)
-    return check_health(options, clock=clock) if is_busy else healths
+    return check_health(options, clock=clock) if any(map(_may_be_stalled, healths)) else healths
+
+
+def _may_be_stalled(health: EndpointHealth) -> bool:
+    if health.status is None:  # the kernel accepts connections for a process that is paused
+        return not isinstance(health.problem, REFUSALS) and accepts(str(health.endpoint))
+    if health.problem is None:
+        return not health.status.leader
+    return bool(health.status.leader) and not health.status.is_learner
 
 
 def _answer(name: str, health: EndpointHealth, options: ConnectionOptions, clock: Clock) -> Answer | None:
@@ -301,5 +308,7 @@ def _answer(name: str, health: EndpointHealth, options: ConnectionOptions, clock
         header.member_id,
     )
     with contextlib.suppress(BackstayError), Client(options.only(health.endpoint), clock=clock) as client:
-        return replace(answer, members=client.cluster.members(linearizable=False).members)
+        listed = client.cluster.members(linearizable=False).members
+        is_proxy = any(not member.member_id for member in listed)  # `etcd grpc-proxy` lists itself, without an id
+        return replace(answer, is_proxy=True) if is_proxy else replace(answer, members=listed)
     return answer  # a learner lists no members

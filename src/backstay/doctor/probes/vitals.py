@@ -15,7 +15,7 @@ from backstay.doctor import service
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
 from backstay.doctor.repairs import journal as repair_journal
-from backstay.doctor.vitals.ailments import find_ailments
+from backstay.doctor.vitals.ailments import STALL_SECONDS, find_ailments
 from backstay.doctor.vitals.counters import Reading, period_until, reading_of
 from backstay.doctor.vitals.history import periods_of
 from backstay.doctor.vitals.log_events import OUT_OF_MEMORY, Event, EventKind, RecentLog, read_events
@@ -26,6 +26,7 @@ from backstay.errors.unknown import Unknown
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint, share_an_endpoint
 from backstay.etcd.member_addresses import own_urls_first
+from backstay.etcd.messages.results import Member
 from backstay.etcd.metrics_page import Metrics, read_page
 from backstay.host import Host, kernel_load
 from backstay.host.discovery import Installation
@@ -51,11 +52,11 @@ _KILLED_ETCD = re.compile(r"Killed process \d+ \((?:etcd|k3s)")
 
 
 class _Target(NamedTuple):
-    """A member, and where it may serve its metrics. `options` reach only this member."""
+    """A member, the endpoints that may lead to it, and the address of its `metrics` if that is another one."""
 
     vitals: Vitals
     options: ConnectionOptions
-    pages: tuple[Endpoint, ...]
+    metrics: Endpoint | None
 
 
 def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
@@ -107,63 +108,73 @@ def _targets(facts: Facts) -> Iterator[_Target]:
     )
     heartbeat = facts.flags.get("heartbeat-interval", "")
     for health, status in facts.live.statuses:
-        if (member := listed.get(status.header.member_id)) is None or status.is_learner or not status.leader:
+        if status.is_learner or not status.leader:
             continue
+        member = listed.get(status.header.member_id) or Member(status.header.member_id, "", (), (), is_learner=False)
         is_asked_here = etcd is not None and share_an_endpoint([str(health.endpoint)], etcd.client_urls)
         has_own_address = not set(member.peer_urls).isdisjoint(urls_of(facts.flags, ADVERTISED))
         vitals = Vitals(
-            name=member.name or hex_id(member.member_id),
+            name=member.name or (etcd.name if etcd is not None and is_asked_here else "") or hex_id(member.member_id),
             id=hex_id(member.member_id),
             now=facts.now.timestamp(),
             host=host_of(next(iter(member.peer_urls), "")),
             is_local=facts.data_dir is not None and (is_asked_here or has_own_address),
             heartbeat_seconds=max(USUAL_HEARTBEAT_SECONDS, int(heartbeat) / 1000 if heartbeat.isdecimal() else 0),
         )
-        # The endpoint may be a proxy. With --listen-client-http-urls, it serves only gRPC.
-        urls = [str(health.endpoint), *own_urls_first(member.client_urls, member.peer_urls)[:1]]
-        if vitals.is_local and (apart := urls_of(facts.flags, "listen-client-http-urls")):
-            urls = [
-                url.replace("0.0.0.0", "127.0.0.1") for url in (*urls_of(facts.flags, "listen-metrics-urls"), *apart)
-            ]
-        yield _Target(vitals, options.only(health.endpoint), tuple(dict.fromkeys(map(Endpoint.parse, urls))))
+        advertised = own_urls_first(member.client_urls, member.peer_urls)[:1] if not is_asked_here else ()
+        urls = [*advertised, str(health.endpoint)] if len(listed) > 1 else [str(health.endpoint), *advertised]
+        endpoints = tuple(dict.fromkeys(map(Endpoint.parse, urls)))
+        yield _Target(vitals, replace(options, endpoints=endpoints), _metrics_apart(facts) if vitals.is_local else None)
+
+
+def _metrics_apart(facts: Facts) -> Endpoint | None:
+    """With --listen-client-http-urls, as under k3s, the client address serves only gRPC."""
+    urls = urls_of(facts.flags, "listen-client-http-urls")
+    return Endpoint.parse(urls[0].replace("//0.0.0.0", "//127.0.0.1")) if urls else None
 
 
 def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
-    if (reading := _read_metrics(target, clock)) is None:
-        return target._replace(pages=())
-    periods = tuple(periods_of(facts.samples, target.vitals.id, reading))
-    return target._replace(vitals=replace(target.vitals, reading=reading, periods=periods))
+    """Choose the endpoint that leads to this member. The one that was given may be a proxy in front of all members."""
+    for endpoint in target.options.endpoints:
+        chosen = target._replace(options=target.options.only(endpoint))
+        if (reading := _read_metrics(chosen, clock)) is not None:
+            periods = tuple(periods_of(facts.samples, target.vitals.id, reading))
+            return chosen._replace(vitals=replace(target.vitals, reading=reading, periods=periods))
+    return target
 
 
 def _read_metrics(target: _Target, clock: Clock) -> Reading | None:
-    for endpoint in target.pages:
-        with contextlib.suppress(BackstayError, ValueError):
-            page = read_page(target.options, endpoint, "/metrics", _ANSWER_SECONDS)
-            if reading := reading_of(Metrics(page), target.vitals.id, clock.now().timestamp()):
-                return reading
+    with contextlib.suppress(BackstayError, ValueError):
+        page = read_page(target.options, target.metrics or target.options.endpoints[0], "/metrics", _ANSWER_SECONDS)
+        return reading_of(Metrics(page), target.vitals.id, clock.now().timestamp())
     return None
 
 
 def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: Clock) -> _Target:
-    """Time two kinds of request again and again. Without `seconds`, once."""
+    """Time two kinds of request, side by side: a pause must not hide behind a slow read."""
     member = target.vitals
-    answers, reads = list(member.observation.answers), list(member.observation.reads)
+    if len(target.options.endpoints) > 1:
+        return target  # it is unknown who would answer
     pids = [process.pid for process in facts.etcd_processes if member.is_local]
     waited, begun = kernel_load.processor_wait_seconds(host, pids), time.monotonic()
-    with Client(target.options) as client:
-        _seconds_of(lambda: client.cluster.members(linearizable=False))  # the first request also connects
-        for _ in poll(SystemClock(), timeout=seconds):
-            answers.append(_seconds_of(lambda: client.cluster.members(linearizable=False)))
-            reads.append(_seconds_of(lambda: client.kv.range(b"health", keys_only=True)))
-
+    with Client(target.options) as client, ThreadPoolExecutor(1, thread_name_prefix="backstay-reads") as pool:
+        ask = partial(client.cluster.members, linearizable=False)
+        first = _seconds_of(ask)  # it also connects, so only a long wait counts
+        reads = pool.submit(_timed, lambda: client.kv.range(b"health", keys_only=True), seconds)
+        answers = (*([first] if first >= STALL_SECONDS else []), *_timed(ask, seconds))
     waited = kernel_load.processor_wait_seconds(host, pids) - waited
-    observation = Observation(answers=tuple(answers), reads=tuple(reads))
+    observation = Observation(answers=member.observation.answers + answers, reads=reads.result())
     if seconds == WATCH_SECONDS and pids:
         observation = replace(observation, processor_wait=waited / (time.monotonic() - begun))
-    if seconds and (reading := _read_metrics(target, clock)) is not None:
+    if seconds and member.reading is not None and (reading := _read_metrics(target, clock)) is not None:
         observation = replace(observation, period=period_until(reading, member.reading))
         member = replace(member, reading=reading)
     return target._replace(vitals=replace(member, observation=observation, now=clock.now().timestamp()))
+
+
+def _timed(request: Callable[[], object], seconds: float) -> tuple[float, ...]:
+    """The times of a request that is repeated for so many `seconds`, and made at least once."""
+    return tuple(_seconds_of(request) for _ in poll(SystemClock(), timeout=seconds))
 
 
 def _seconds_of(request: Callable[[], object]) -> float:
@@ -189,7 +200,7 @@ def _is_delayed(member: Vitals) -> bool:
         is_stuck = member.reading.pending_writes and not gain.syncs
         if is_stuck or gain.syncs_over_100ms or gain.slow_requests or gain.failed_writes:
             return True
-    return bool(seen.pauses) or max(seen.reads) - min(seen.answers) >= _SLOW_SECONDS
+    return bool(seen.pauses) or any(read - min(seen.answers) >= _SLOW_SECONDS for read in seen.reads)
 
 
 def _is_defragmented(member: Vitals) -> bool:

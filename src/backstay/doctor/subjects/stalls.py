@@ -174,7 +174,7 @@ def _rule_for(cause: Cause) -> Rule:
         look = look_at(member, cause)
         if member.is_local or is_loopback(member.host):
             return Decision(proof.remedy, look)
-        if not look or service.is_pod_address(member.host) or "ssh" in facts.missing_programs:
+        if not look or not member.host or service.is_pod_address(member.host) or "ssh" in facts.missing_programs:
             return Decision(proof.remedy, service.doctor_on(member.host, facts))
         return Decision(proof.remedy, on_host(member.host, look))
 

@@ -16,7 +16,6 @@ from statistics import mean
 from backstay.doctor.vitals.counters import Counters, Period
 from backstay.doctor.vitals.log_events import Event, EventKind
 from backstay.doctor.vitals.member import HOUR, Vitals
-from backstay.host.logs import SHORT_LIFE_SECONDS
 from backstay.text.plural import counted
 from backstay.text.values import size_text
 
@@ -108,7 +107,7 @@ def _crashes(member: Vitals) -> Ailment | None:
     if member.log is None or not (crashes := member.events(EventKind.CRASH)):
         return None
     last, restarts = crashes[-1], member.log.restarts
-    is_loop = restarts >= REPEATS and 0 < last.seconds < SHORT_LIFE_SECONDS
+    is_loop = restarts >= REPEATS and 0 < last.seconds < HOUR / REPEATS
     reason = next((crash.detail for crash in reversed(crashes) if crash.detail), "")
     evidence = f"{counted(len(crashes), 'crash', 'crashes')} in its log, last at {clock_text(last.time)}"
     evidence += f", and {restarts} restarts in all" if restarts > len(crashes) else ""
@@ -142,7 +141,7 @@ def _starved_process(member: Vitals, members: Sequence[Vitals]) -> Ailment | Non
 
 def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     logged = _stalls(member, members, EventKind.SLOW_SYNC)
-    slow = [period for period in member.last_hour if slow_syncs(period.gain) and not _is_upkeep(period, member)]
+    slow = [period for period in member.last_hour if slow_syncs(period.gain) and not _is_upkeep(period)]
     proofs, course = [], _course_of_events(logged, member.now)
     if (watched := member.observation.period) is not None and slow_syncs(watched.gain):
         proofs, course = [f"{slow_syncs(watched.gain)} while doctor watched"], Course.OBSERVED
@@ -246,11 +245,12 @@ def _symptoms(members: Sequence[Vitals]) -> Ailment | None:
         signs.append(_described(stalls, "stalled request or sync", "stalled requests or syncs"))
     if signs:
         signs[-1] += _backups_during(stalls[-1:], failing[-1:], members)
-    if not (signs := [*signs, *_disconnects(members)] or list(_earlier_stall(members))):
+    restarts = list(_unexplained_restarts(members))
+    if not (signs := [*signs, *restarts, *_disconnects(members)] or list(_earlier_stall(members))):
         return None
     unasked = [episode for episode in _episodes(stalls) if not _backups_during(episode[:1], (), members)]
     failures = max(sum(one in failing and one.start > settled for one in member.last_hour) for member in members)
-    course = Course.REPEATED if max(elections, len(unasked), failures) >= REPEATS else Course.OVER
+    course = Course.REPEATED if restarts or max(elections, len(unasked), failures) >= REPEATS else Course.OVER
     return Ailment(
         cause=Cause.UNKNOWN, member=None, evidence="; ".join(signs), course=Course.OBSERVED if present else course
     )
@@ -260,7 +260,8 @@ def _present_symptoms(members: Sequence[Vitals]) -> Iterator[str]:
     watched = [member.observation.period for member in members if member.observation.period is not None]
     if (failed := sum(period.gain.failed_writes for period in watched)) > 1:
         yield f"{failed} writes failed while doctor watched"
-    if slow := [member.observation.read_seconds for member in members if member.reads_slowly]:
+    slow = [member.observation.read_seconds for member in members if member.reads_slowly]
+    if max(slow, default=0) >= STALL_SECONDS:
         yield f"reads take {max(slow):.1f} s on {counted(len(slow), 'member')}"
 
 
@@ -274,6 +275,17 @@ def _elections(members: Sequence[Vitals], settled: float) -> int:
         seen = max(logged[EventKind.ELECTION], sum(period.gain.elections for period in periods))
         counts.append(seen - max(moves, logged[EventKind.LEADER_MOVE]))
     return max(counts)
+
+
+def _unexplained_restarts(members: Sequence[Vitals]) -> Iterator[str]:
+    """For an observer without any log, such as a pod. Rolling restarts start all members equally often."""
+    if any(member.log is not None for member in members):
+        return
+    starts = {member.name: sum(period.is_since_start for period in member.last_hour) for member in members}
+    rolling = min(starts.values()) if len(starts) > 1 else 0
+    for name, times in starts.items():
+        if times - rolling >= REPEATS:
+            yield f"{name} has started {times} times in the last hour"
 
 
 def _disconnects(members: Sequence[Vitals]) -> Iterator[str]:
@@ -304,11 +316,13 @@ def _stalls(
     return [event for event in long if not any(_overlap(event, work) for work in upkeep)]
 
 
-def _is_upkeep(period: Period, member: Vitals) -> bool:
+def _is_upkeep(period: Period) -> bool:
     """Whether a backup or a defragmentation explains the slow syncs between two readings. Both slow only a small part."""
-    gain, is_whole_life = period.gain, member.reading is not None and period.start == member.reading.started
+    gain = period.gain
     return (
-        bool(gain.snapshots or gain.defragmentations) and 10 * gain.syncs_over_100ms < gain.syncs and not is_whole_life
+        bool(gain.snapshots or gain.defragmentations)
+        and 10 * gain.syncs_over_100ms < gain.syncs
+        and not period.is_since_start
     )
 
 

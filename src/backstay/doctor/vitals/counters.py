@@ -73,6 +73,7 @@ class Period:
     start: float
     end: float
     gain: Counters
+    is_since_start: bool = False
 
     @property
     def seconds(self) -> float:
@@ -84,7 +85,7 @@ def period_until(reading: Reading, earlier: Reading | None) -> Period:
     """The period since the `earlier` reading, or since the start of the process if that reading is not of this process."""
     if earlier is not None and abs(reading.started - earlier.started) <= _SAME_START_SECONDS:
         return Period(start=earlier.time, end=reading.time, gain=reading.counters - earlier.counters)
-    return Period(start=reading.started, end=reading.time, gain=reading.counters)
+    return Period(start=reading.started, end=reading.time, gain=reading.counters, is_since_start=True)
 
 
 def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
