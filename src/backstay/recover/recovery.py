@@ -72,10 +72,6 @@ from backstay.telemetry import Progress
 _ONE_SECOND = timedelta(seconds=1)
 
 
-def _ignore_line(kind: str, step: str) -> None:
-    return None
-
-
 @dataclass(frozen=True, slots=True)
 class RecoveryTools:
     """The tools of a recovery. `after_line` is called with kind and step when a line of the journal is on disk."""
@@ -85,7 +81,7 @@ class RecoveryTools:
     clock: Clock
     progress: Progress
     deadlines: Deadlines = field(default_factory=Deadlines)
-    after_line: Callable[[str, str], None] = _ignore_line
+    after_line: Callable[[str, str], None] = lambda kind, step: None
     unpacking: Unpacking | None = None
     """How to open a packed or encrypted snapshot."""
     credentials: Credentials = NO_CREDENTIALS
@@ -300,12 +296,8 @@ class Recovery:
         Raises `RECOVERY_ABSENT`, `HOST_BOUND` unless `answers` release the host, `ROLLBACK_REFUSED` while another host serves the
         new cluster or if the loss needs the `cluster_name`, `START_PREVENTED`, and the errors of stopping, moving and starting.
         """
-        with self._locked() as directory:
+        with self._locked():
             journal, standby = self._rollback_target(before)
-            if journal is None or journal.state is State.ROLLED_BACK:
-                raise errors.RECOVERY_ABSENT.error(
-                    "this host has no recovery that could be undone", where=str(directory)
-                )
             plan = journal.plan
             work = self._work(journal)
             self._refuse_bound(plan, answers)
@@ -375,8 +367,6 @@ class Recovery:
         Raises as `refuse_emptying` does, unless other hosts may have the old data.
         """
         journal, _ = self._rollback_target(before)
-        if journal is None or journal.state is State.ROLLED_BACK:
-            raise errors.RECOVERY_ABSENT.error("this host has no recovery that could be undone")
         loss = loss_of(journal, self._tools.clock)
         if loss.old_data is not OldData.PRESENT and isinstance(journal.plan, RecoverPlan) and not journal.expected:
             _refuse_without_old_data(journal)
@@ -475,7 +465,7 @@ class Recovery:
         standby.advance(Event.START_AGAIN)
         return self._run_steps(self._work(earlier))
 
-    def _rollback_target(self, before: str) -> tuple[RecoveryJournal | None, RecoveryJournal | None]:
+    def _rollback_target(self, before: str) -> tuple[RecoveryJournal, RecoveryJournal | None]:
         """The plan that a rollback takes back, and the stand-by plan of this host, which ends at the same time.
 
         All hosts of a cluster stand by before they go back. A host that stands by for another reason only starts again.
@@ -487,23 +477,18 @@ class Recovery:
             target = self._recovery_under(standby) or standby
             if target is not standby and not before and target.state not in IN_ROLLBACK:
                 raise ambiguous_rollback(target.plan, has_ended=target.state is State.FINISHED)
-        if before:
-            self._refuse_other_target(before, target)
-        return target, standby
-
-    def _refuse_other_target(self, wanted: str, target: RecoveryJournal | None) -> None:
-        what = f"cannot undo the recovery {wanted}"
         where = str(self._tools.host.path(journals.DIRECTORY))
-        if target is None:
-            raise errors.RECOVERY_ABSENT.error(what, where=where, why="this host has no recovery")
-        if target.plan.id != wanted:
+        if target is None or target.state is State.ROLLED_BACK:
+            raise errors.RECOVERY_ABSENT.error("this host has no recovery that could be undone", where=where)
+        if before and target.plan.id != before:
             command = suggest(OWN, "backstay recover --rollback --before {}", target.plan.id)
             raise errors.RECOVERY_ABSENT.error(
-                what,
+                f"cannot undo the recovery {before}",
                 where=where,
                 why=f"only the recovery {target.plan.id} can be undone",
                 next_step=f"to undo that recovery, run `{command}`",
             )
+        return target, standby
 
     def _locked(self) -> contextlib.AbstractContextManager[Path]:
         return exclusive(self._tools.host, self._tools.disk, has_driver=self._tools.has_driver)

@@ -111,11 +111,7 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
     yield PlannedStep(
         name="check", title=f"check that the cluster at {facts.url} can still accept this host", seconds=1.0
     )
-    yield PlannedStep(
-        name="stop",
-        title=stop_title(facts, aside),
-        seconds=30.0,
-    )
+    yield PlannedStep(name="stop", title=stop_title(facts, aside), seconds=30.0)
     if facts.replaced is not None:
         yield PlannedStep(
             name="remove",

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
 from backstay import errors
-from backstay.crypto.signatures import SigningKey, read_signing_keys
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.remote.deployment import deploy_host, plan_hosts, read_setup
 from backstay.remote.hosts import Hosts
+from backstay.resolve.recovery.backup_setup import root_keys_in
 
 
 def start_new_backups(
@@ -28,7 +27,7 @@ def start_new_backups(
         setup = next(filter(None, (hosts[name].call(read_setup) for name in survivors_first)), None)
         if setup is None:
             return f"no backups are set up on {names}. Where you have backstay.toml, run `{command}`"
-        kits = _kits_in(identities)
+        kits = root_keys_in(identities)
         credentials = setup.variables or variables
         plans = plan_hosts(
             replace(hosts, connected={name: hosts[name] for name in new}), setup, kits, credentials, is_recovered=True
@@ -40,11 +39,3 @@ def start_new_backups(
         advice(", but with warnings: see `backstay status`") if any(result.has_warnings for result in started) else ""
     )
     return f"backups run again on {names}{warnings}. Revoke the keys of the lost hosts with `backstay revoke`"
-
-
-def _kits_in(identities: Sequence[str]) -> list[SigningKey]:
-    kits: list[SigningKey] = []
-    for text in identities:
-        with contextlib.suppress(errors.SigningKeyInvalid):  # an identity that is not a kit
-            kits += read_signing_keys(text, "--identity")
-    return kits

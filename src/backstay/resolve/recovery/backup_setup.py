@@ -5,13 +5,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.deploy.environment import storage_variables
 from backstay.config.model import Cluster, Form
-from backstay.crypto.signatures import read_signing_keys
+from backstay.crypto.signatures import SigningKey, read_signing_keys
 from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.host import Host
 from backstay.resolve.recovery.configured_backups import host_configuration
@@ -45,16 +46,18 @@ def setup_commands(cluster: Cluster, access: Access) -> list[Command]:
     return [fragment("{}{}", sudo, command) for command in (*admit, deploy)]
 
 
+def root_keys_in(identities: Iterable[str]) -> list[SigningKey]:
+    """The root keys in the texts of these identities. Only a recovery kit has one."""
+    keys: list[SigningKey] = []
+    for text in identities:
+        with suppress(errors.SigningKeyInvalid):
+            keys += read_signing_keys(text, "--identity")
+    return keys
+
+
 def _kit(repository: str, repositories: Sequence[str], identities: Sequence[Path]) -> Path:
     usual = Path(f"recovery-{repository}.txt")  # as `config init` names it
     candidates = [path.parent / usual for path in identities]
     if len(repositories) == 1:
-        candidates += filter(_has_root_key, identities)
+        candidates += (path for path in identities if root_keys_in([path.read_text(errors="replace")]))
     return next((path.absolute() for path in candidates if path.is_file()), usual)
-
-
-def _has_root_key(identity: Path) -> bool:
-    try:
-        return bool(read_signing_keys(identity.read_text(errors="replace"), str(identity)))
-    except (OSError, errors.SigningKeyInvalid):
-        return False

@@ -24,7 +24,7 @@ from backstay.host.control_plane import is_locked
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover
 from backstay.host.member import hold_file
 from backstay.kube.encryption.readability import check_source, check_store
-from backstay.recover import JoinFacts, RecoverOptions, gather_host
+from backstay.recover import JoinFacts, RecoverOptions
 from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.bootstrap.old_cluster import answers_at_once
 from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join, given_up_directories
@@ -62,6 +62,8 @@ from backstay.sources.live import LiveSource
 from backstay.telemetry import Progress, Reporter
 from backstay.verdict.state import HERE
 
+GatherHost = Callable[[FilesOfNewHost | None], HostFacts]
+
 
 @dataclass(frozen=True, slots=True)
 class SourceRequest:
@@ -96,7 +98,7 @@ class SourceChooser(Closing):
         """Close the sources, and remove the temporary files."""
         self._cleanup.close()
 
-    def for_host(self, options: RecoverOptions, stopped: HostPlan | None) -> RecoverOptions:
+    def for_host(self, options: RecoverOptions, stopped: HostPlan | None, gather: GatherHost) -> RecoverOptions:
         """`options` with the facts of this host and the chosen source. Raises as `gather_host` and `find_best` do."""
         host, options = self._host, replace(options, unpacking=self._search.unpacking)
         files = files_of(host, stopped)
@@ -104,15 +106,7 @@ class SourceChooser(Closing):
         staged = self.stage(self.saved_files()) if new_host.is_new(found) else None
         if staged is not None:
             files, found = staged, discover(host.root, files=staged)
-        facts = gather_host(
-            options.data_dir,
-            host,
-            self._clock,
-            stopped,
-            skip_preflight=options.skip_preflight,
-            new_files=staged,
-            credentials=options.credentials,
-        )
+        facts = gather(staged)
         member = local_member(facts.etcd, found, files)
         assert member.files is not None
         api_servers = dict(self._request.api_servers)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Self
 
@@ -92,7 +93,7 @@ class RecoveryHost:
         host = self.tools.host
         return discover(host.root, files=files_of(host, self.recovery.stopped()), data_dir=self.tools.data_dir)
 
-    def facts(self, *, shall_start: bool = False, new_files: FilesOfNewHost | None = None) -> HostFacts:
+    def facts(self, new_files: FilesOfNewHost | None = None, *, shall_start: bool = False) -> HostFacts:
         """Raises as `gather_host` does."""
         tools = self.tools
         return gather_host(
@@ -190,7 +191,8 @@ class RecoveryHost:
         with self.chooser(request) as chooser:
             with recovery.planning(ignores_join=tools.has_driver), self._naming_other_cluster():
                 stopped = recovery.stopped()
-                options = chooser.for_host(replace(self.options(asked), program=found), stopped)
+                options = replace(self.options(asked), program=found)
+                options = chooser.for_host(options, stopped, partial(self.facts, shall_start=True))
                 facts = gather_facts(options, tools.host, tools.clock, tools.progress, stopped)
                 facts = replace(facts, warnings=(*facts.warnings, *self._check_k0s(facts)))
                 plan = with_keys(make_plan(facts, options, began, tools.host.root), options.keys.get(HERE, KeyPlan()))

@@ -5,7 +5,6 @@ A location that cannot be opened becomes a candidate with a problem, so that the
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
@@ -19,7 +18,6 @@ from backstay.backups.companions.paths import ENCRYPTION
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form
 from backstay.crypto.key_slots import AgeIdentity
-from backstay.crypto.signatures import read_signing_keys
 from backstay.errors import BackstayError
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host, silent_mounts
@@ -53,6 +51,7 @@ from backstay.resolve.clusters import reach_and_report
 from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.identities import given_identities
 from backstay.resolve.point_in_time import backup_after, dated_revision, opened_objects
+from backstay.resolve.recovery.backup_setup import root_keys_in
 from backstay.resolve.recovery.configured_backups import (
     clusters_at,
     config_of_host,
@@ -478,10 +477,8 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
     A new host has never seen the repository, and anybody can encrypt backups to its public keys. Only the root key in the kit shows
     that the files which root is about to install come from the right repository.
     """
-    roots: set[str] = set()
-    for name, text in given_identities(access.identity_files, access.environment):
-        with contextlib.suppress(errors.SigningKeyInvalid):  # an identity without a root key
-            roots.update(key.public for key in read_signing_keys(text, name))
+    given = given_identities(access.identity_files, access.environment)
+    roots = {key.public for key in root_keys_in(text for _, text in given)}
     if roots and roots.isdisjoint(repository.description.root):
         raise errors.REPOSITORY_ROLLED_BACK.error(
             "the recovery kit belongs to another repository",
