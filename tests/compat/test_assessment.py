@@ -6,6 +6,7 @@ import os
 import re
 import tarfile
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -16,7 +17,8 @@ from backstay.runtime.clock import SystemClock
 from tests.support.backups.assessed_host import FLAG, KEYS, AssessedHost
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import PKI, ControlPlane
-from tests.support.kubernetes.encrypted_values import configuration, secrets
+from tests.support.incidents.recoveries import fill, save
+from tests.support.kubernetes.encrypted_values import PLAIN, configuration, secrets
 from tests.support.samples.released_program import RELEASES, ReleasedProgram
 from tests.support.services.alert_servers import web_hook
 
@@ -192,3 +194,107 @@ def test_the_last_release_and_this_one_share_their_backups_in_silence(host: Asse
         released("restore", "near", "--to", tmp_path / "new.db", "--companions", tmp_path / "files")
         released("snapshot", "restore", host.files, "--data-dir", tmp_path / "plain", "--identity", host.key)
         released("run", "--now")
+
+
+def put(host, items):
+    with host.plane.client() as client:
+        for key, value in items:
+            client.kv.put(key, value)
+
+
+def test_upgrade_keeps_the_backup_with_the_key(host, tmp_path, monkeypatch):
+    with ReleasedProgram(RELEASES[0], tmp_path / "released", host.environment) as released:
+        released("run", "--now")
+        (good,), (files,) = host.json("list", "near"), host.files.glob("*.age")
+        write_keys(host, OVERWRITTEN)
+        released("run", "--now")
+    real_fsync = os.fsync
+
+    def fsync(descriptor):  # retention also asks the clock of the storage
+        with suppress(OSError, TypeError):
+            os.utime(descriptor, (SystemClock().now().timestamp(),) * 2)
+        real_fsync(descriptor)
+
+    monkeypatch.setattr(os, "fsync", fsync)
+    for day in range(2, 30, 4):
+        monkeypatch.setattr(SystemClock, "now", lambda _, day=day: datetime.now(UTC) + timedelta(days=day))
+        host.run("run", "--now")
+    assert "last readable backup is kept" in host.warnings()["backup-unreadable"]["remedy"]
+    kept = [point["id"] for point in host.json("list", "near")]
+    assert (good["id"] in kept, files.exists()) == (True, True), kept
+
+
+def test_a_dropped_flag_is_not_readable(host: AssessedHost) -> None:
+    write_file(host, "/srv/enc.yaml")
+    host.plane.path(KEYS).rename(host.plane.path("/srv/enc.yaml"))
+    host.edit('"kubeadm"', '"kubeadm", "/srv/enc.yaml"')
+    write_flags(host)  # as `kubeadm upgrade` does with a flag that was added by hand
+    host.run("run", "--now")
+    assert "backup-unreadable" in host.warnings()
+
+
+def test_a_copy_of_the_keys_below_pki_ends_the_warning(host: AssessedHost) -> None:
+    (host.plane.manifests / "kube-apiserver.yaml").unlink()
+    host.edit('"kubeadm"', f'"kubeadm", "{KEYS}"')
+    status = host.run("run", "--now")
+    assert KEYS in stored_paths(host)
+    assert status == 0, host.out + host.err
+
+
+def test_turning_encryption_on_makes_a_backup_due(host: AssessedHost) -> None:
+    write_flags(host)
+    put(host, [(key, PLAIN) for key, _ in secrets(RIGHT)])
+    host.edit('keep = "3d"', 'keep = "3d"\narchive = "2d"')
+    host.run("run", "--once")
+    write_flags(host, FLAG)
+    put(host, secrets(RIGHT))
+    assert "keys-changed" in host.warnings()
+    assert host.json("run", "--once")["due"]
+
+
+def test_another_etcd_prefix_is_judged_alike(host: AssessedHost) -> None:
+    with host.plane.client() as client:
+        for key, _ in secrets(RIGHT):
+            client.kv.delete_range(key)
+    write_flags(host, FLAG, "--etcd-prefix=/prod")
+    put(host, [*secrets(RIGHT, 3, "/prod/secrets/shop"), (b"/prod/secrets/shop/old", PLAIN)])
+    host.plane.path(KEYS).write_text(configuration(RIGHT))
+    host.run("run", "--now")
+    assert "backup-unreadable" in host.warnings()
+
+
+def test_a_shared_etcd_with_both_keys_stored_is_ok(host: AssessedHost) -> None:
+    put(host, secrets("aescbc:other:c", 9, "/second/secrets/shop"))
+    host.plane.path("/second.yaml").write_text(configuration("aescbc:other:c", "identity"))
+    host.edit('"kubeadm"', '"kubeadm", "/second.yaml"')
+    assert host.run("run", "--now") == 0, host.out + host.err
+
+
+def test_a_backup_of_a_file_does_not_end_the_warning(host, tmp_path):
+    host.edit('["near", "files"]', '["near"]')
+    write_keys(host, OVERWRITTEN)
+    assert host.run("run", "--now") == 3
+    save(host.plane, tmp_path / "manual.db")
+    assert host.run("backup", "near", "--from", tmp_path / "manual.db") == 0, host.err
+    host.run("run", "--once")
+    assert "backup-unreadable" in host.warnings()
+
+
+def test_mounted_files_are_stored_or_named(host: AssessedHost) -> None:
+    host.plane.kubelet.pause()
+    wanted = {"/usr/local/bin/check_apiserver.sh", "/etc/ssl/certs/haproxy.pem"}
+    for path in wanted:
+        write_file(host, path)
+    host.plane.write_manifest("haproxy", ["haproxy"], mounts={path: path for path in wanted})
+    assert host.run("run", "--now") == 0
+    assert wanted <= stored_paths(host)
+
+
+def test_recover_finds_keys_that_were_stored_by_path(host: AssessedHost) -> None:
+    fill(host.plane, 5)
+    host.edit('"kubeadm"', '"/etc/kubernetes"')
+    assert host.run("run", "--now") == 0, host.out
+    assert host.answers("readable") == ["yes", "yes"]
+    write_keys(host, "aescbc:two:b")
+    put(host, secrets("aescbc:two:b"))
+    assert not host.plan("--from", "near", "--at", "latest")["unreadable"]

@@ -109,3 +109,14 @@ def test_a_cut_off_host_saves_another_member_and_its_own_copy_beats_nothing(
         assert host.json("snapshot", "status", host.place, "--identity", host.key)["revision"] >= before
     assert host.run("run", "--now") == 0, host.out
     assert status(host)[0] == set()
+
+
+def test_an_imported_stale_file_beats_nothing(cluster: PartitionedCluster, host: RepositoryCli) -> None:
+    rotate = ("snapshot", "rotate", host.place, "--keep", "7d", *IMPATIENT, "--endpoints")
+    with cluster.cut_off("three"):
+        before = cluster.written
+        assert host.run(*rotate, cluster.members["one"].endpoint) == 0, host.err
+        assert host.run(*rotate, cluster.members["three"].endpoint) == 3
+    assert host.run("config", "init", "--to", "near", "--endpoints", cluster.members["one"].endpoint) == 0
+    assert host.run("import", host.place, "near") == 0, host.out + host.err
+    assert host.json("restore", "near", "--to", "newest.db")["revision"] >= before, host.err

@@ -51,7 +51,7 @@ class Reason(Enum):
     RULE = "a rule of the tier keeps it"
     LAST = "one of the newest good ones"
     HIGHEST_REVISION = "the highest revision"
-    LAST_READABLE = "later backups cannot decrypt their values"
+    LAST_READABLE = "later backups lack a key or a file"
     NOTHING_NEWER = "no newer good one"
     NOT_OURS = "it has no .json of backstay; --remove-unrecorded removes such files"
     UNCOMPARED = "no later backup was compared with it; an empty file NAME.released beside it lets it expire"

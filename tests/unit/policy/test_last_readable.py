@@ -8,6 +8,9 @@ from backstay.policy.retention.last_readable import last_readable
 KINDS = {
     "y": Assessment(readable=Answer.YES),
     "n": Assessment(readable=Answer.NO),
+    "e": Assessment(readable=Answer.ELSEWHERE),
+    "c": Assessment(complete=Answer.YES),
+    "i": Assessment(complete=Answer.NO),
     "?": Assessment(),
     "s": Assessment(current=Answer.NO, readable=Answer.YES),
 }
@@ -21,7 +24,10 @@ KINDS = {
         ("nn", ""),
         ("yynn", "1"),
         ("ynny", ""),
-        ("??n", "1"),
+        ("??n", "01"),
+        ("?ne", ""),
+        ("ccii", "1"),
+        ("cic", ""),
         ("y?n", "01"),
         ("yn?", "0"),
         ("ysn", "01"),

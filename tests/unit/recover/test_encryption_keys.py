@@ -8,11 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backups.companions.host_keys import HostKeys
 from backstay.durable import LocalDisk
 from backstay.host.discovery import HostFiles
 from backstay.kube.encryption import read_configuration
 from backstay.kube.encryption.readability import check_store
-from backstay.recover.host.encryption_keys import HostKeys, KeyPlan, plan_keys, stage_keys
+from backstay.recover.host.encryption_keys import KeyPlan, plan_keys, stage_keys
 from backstay.snapshot.opened import open_store
 from tests.support.kubernetes.encrypted_values import LOCAL_PROVIDERS, PLAIN, configuration, secrets
 from tests.unit.kube.kubernetes_values import write_store

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from backstay import errors
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.objectives import report_lifetime
-from backstay.formats.assessment import NOT_ASSESSED
+from backstay.formats.assessment import NOT_ASSESSED, Answer
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import gap_findings, left_behind, points_before_gaps, uncompared_points
 from backstay.repository.lineage.catalogue import BROKEN, Catalogue, is_authorized, listed_manifests, read_manifest
@@ -79,9 +79,12 @@ def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: dateti
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
     past = [point for point in points if not is_in_future(point.time, now)]
     dated = Heads.of([point for point in past if not point.assessment.is_stale]).newest
+    # A backup that nobody has checked, such as that of a file, ends no warning.
+    checked = [point for point in past if point.assessment.readable is not Answer.UNKNOWN]
+    shown = checked if checked and Answer.NO in checked[-1].assessment else past
     return CopyState(
-        last_written=past[-1].id if past else "",
-        assessment=past[-1].assessment if past else NOT_ASSESSED,
+        last_written=shown[-1].id if shown else "",
+        assessment=shown[-1].assessment if shown else NOT_ASSESSED,
         point=dated[-1].id if dated else "",
         newest=dated[-1].time if dated else None,
         future=tuple((head.id, head.time) for head in heads.newest if is_in_future(head.time, now)),

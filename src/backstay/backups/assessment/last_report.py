@@ -22,7 +22,7 @@ class AssessmentReport(NamedTuple):
     secrets: int
     """How many Secrets were decrypted."""
     key_files: Mapping[str, str]
-    """The SHA-256 of each stored key, certificate and token, by its path."""
+    """The kind and the SHA-256 of each stored key, certificate and token, by its path."""
     backup: str = ""
 
 

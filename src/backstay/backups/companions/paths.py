@@ -90,3 +90,8 @@ _SERVICE_ACCOUNT_KEYS = ("/sa.key", "/service.key", "/serviceaccount.key")
 def has_cluster_keys(paths: Iterable[str]) -> bool:
     """Whether these companions are those of an API server. A host with only etcd has certificates too."""
     return any("kube-apiserver" in path or path.endswith(_SERVICE_ACCOUNT_KEYS) for path in paths)
+
+
+def has_encryption_keys(kind: str, content: bytes) -> bool:
+    """Whether a companion is an EncryptionConfiguration. A copy that no flag names has another `kind`."""
+    return bool(content) and (kind == ENCRYPTION or (b"EncryptionConfig" in content and b"providers" in content))

@@ -63,8 +63,9 @@ _REPEATED_FLAGS = ("service-account-key-file", "tls-sni-cert-key")
 """Each occurrence adds files. Of any other flag, the last one counts."""
 _OF_SYSTEM = re.compile(
     r"/(?:etc|var|var/lib)?|/etc/(?:hosts|hostname|localtime|timezone|resolv\.conf|machine-id|os-release|passwd|group|ssl|pki)"
-    r"|/(?:boot|dev|proc|run|sys|tmp|s?bin|lib|lib64|usr(?!/local/etc)|var/(?:log|run|cache|tmp)"
-    r"|etc/(?:ssl/certs|ca-certificates|pki/ca-trust|pki/tls/certs))(?:/.*)?|.*\.(?:log|sock|lock)"
+    r"|/(?:boot|dev|proc|run|sys|tmp|s?bin|lib|lib64|usr(?!/local/(?:etc|s?bin/))|var/(?:log|run|cache|tmp)"
+    r"|etc/(?:ca-certificates|pki/ca-trust))(?:/.*)?|/etc/(?:ssl|pki/tls)/certs(?:/ca-(?:certificates|bundle).*)?"
+    r"|.*\.(?:log|sock|lock)"
 )
 """Mounts that every machine has of its own, and that a recovery must not replace."""
 _MOST_SETTINGS, _MOST_SETTINGS_BYTES = 200, 8 << 20

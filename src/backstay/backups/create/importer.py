@@ -27,9 +27,11 @@ from backstay.backups.folder.clusters import Cluster, ClusterSorter
 from backstay.backups.folder.scan import UNAVAILABLE, BucketFolder, Candidate, FileRole, find_candidates
 from backstay.backups.folder.survey import DAMAGE, NO_ACCESS
 from backstay.backups.folder.timestamps import DateOrder, TimeSource, UnclearDate, dated_path
+from backstay.backups.plain.destination import assessment_beside
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.known_values import known
 from backstay.errors.suggest import advice
+from backstay.formats.assessment import Assessment
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Catalogue, is_authorized, read_catalogue, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
@@ -282,6 +284,7 @@ def _import(
         HashFacts(proven.hash, proven.revision, proven.compact_revision),
         {"kind": "import", "name": file.path.name, "time": file.time_source.value},
         lineage=destination.lineage,
+        assessment=Assessment(current=assessment_beside(file.path).current),
         confirm=partial(destination.others.refuse, writer.now),
     )
     return back_up(repository, store, classification, draft, memory, writer)

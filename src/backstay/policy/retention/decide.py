@@ -26,13 +26,13 @@ VERIFIED = "the newest with the best verification"
 OLDEST = "the oldest, until backups cover the whole time of the policy"
 NOT_COPIED = "no other repository has it"
 UNCOMPARED = "no later backup was compared with it"
-READABLE = "later backups cannot decrypt their values"
+READABLE = "later backups lack a key or a file"
 LATER = "deleted later: at most a fifth of all backups at once"
 
 _PROTECTIONS = {
     HELD: "held",
     UNCOMPARED: "not compared",
-    READABLE: "last readable",
+    READABLE: "last good",
     PINNED: "in use",
     FUTURE: "future date",
     NOT_COPIED: "only copy",

@@ -1,4 +1,4 @@
-"""While new backups cannot decrypt their own values, the last one that can must not expire. For repositories and plain files."""
+"""While new backups lack a key or a file, the last one that has it must not expire. For repositories and plain files."""
 
 from __future__ import annotations
 
@@ -6,19 +6,26 @@ from collections.abc import Mapping
 
 from backstay.formats.assessment import Answer, Assessment
 
+_PASSED = (Answer.YES, Answer.ELSEWHERE)
+
 
 def last_readable(backups: Mapping[str, Assessment]) -> set[str]:
-    """The ids of the `backups`, oldest first, that stay because every later one is unreadable or unchecked.
+    """The ids of the `backups`, oldest first, that stay because later ones are unreadable or incomplete.
 
-    These are the last readable one, and the last unchecked or stale one after it, which may be better.
+    Unchecked backups stay too, because any of them may be the last with the key.
     """
-    staying: dict[tuple[Answer, bool], str] = {}
-    has_failed = False
+    staying, has_failed = _last_complete(backups), False
     for name, assessment in reversed(list(backups.items())):
         if assessment.readable is Answer.NO:
             has_failed = True
         elif has_failed:
-            staying.setdefault((assessment.readable, assessment.is_stale), name)
-        if assessment.readable is Answer.YES and not assessment.is_stale:
+            staying.add(name)
+        if assessment.readable in _PASSED and not assessment.is_stale:
             break
-    return set(staying.values())
+    return staying
+
+
+def _last_complete(backups: Mapping[str, Assessment]) -> set[str]:
+    judged = [name for name, assessment in backups.items() if assessment.complete in (Answer.YES, Answer.NO)]
+    complete = [name for name in judged if backups[name].complete is Answer.YES]
+    return set(complete[-1:]) - set(judged[-1:])

@@ -14,17 +14,14 @@ from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
-from backstay.backups.companions.paths import ENCRYPTION
-from backstay.backups.companions.places import layout_of, places_of
-from backstay.cluster.api_server import read_api_server
+from backstay.backups.companions.host_keys import HostKeys
 from backstay.durable import Disk, rewrite
 from backstay.errors.suggest import advice
-from backstay.host.discovery import EtcdHost, HostFiles
+from backstay.host.discovery import HostFiles
 from backstay.kube.encryption import Decryption, read_configuration
 from backstay.kube.encryption.missing_keys import with_missing_keys
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
 from backstay.kube.encryption.readability import Readability, ValueGroup
-from backstay.kube.keys import REGISTRY, clean_prefix
 from backstay.recover.host.new_host import HostFile, InstallingPlan, copy_file
 from backstay.recover.host.plan import PlannedStep
 from backstay.sources.key_text import key_text
@@ -36,15 +33,6 @@ Check = Callable[[Decryption | None, Sequence[str]], Readability]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HostKeys:
-    """The EncryptionConfiguration of an API server. `path` is empty if it has none, and `text` also if the file is missing."""
-
-    path: str = ""
-    text: str = field(default="", repr=False)
-    etcd_prefix: str = REGISTRY
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class KeyPlan:
     """The new `text` of the file at `path`; empty if it stays. `unreadable` describes the values for which nobody has a key."""
 
@@ -52,19 +40,6 @@ class KeyPlan:
     text: str = field(default="", repr=False)
     notices: tuple[str, ...] = ()
     unreadable: tuple[str, ...] = ()
-
-
-def read_host_keys(files: HostFiles, found: EtcdHost) -> HostKeys | None:
-    """The keys of the API server that this host has; None if they are unknown."""
-    try:
-        server = read_api_server(found, files)
-        prefix = server.flags.get("etcd-prefix", REGISTRY) if server is not None else REGISTRY
-        places = places_of(layout_of(files, found) or "etcd", files, found)
-        path = next((place.pattern for place in places if place.kind == ENCRYPTION), "")
-        text = files.read(path) if path and files.may_exist(path) else ""
-    except (OSError, ValueError):
-        return None
-    return HostKeys(path=path, text=text, etcd_prefix=clean_prefix(prefix))
 
 
 def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from backstay.backups.companions.host_keys import HostKeys, read_host_keys
 from backstay.durable import make_directories, translated
 from backstay.host.discovery import HostFiles
 from backstay.recover import journal_lines
-from backstay.recover.host.encryption_keys import HostKeys, KeyPlan, read_host_keys, stage_keys
+from backstay.recover.host.encryption_keys import KeyPlan, stage_keys
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FILES, HostFile, install_file, uninstall_file
 from backstay.remote.lock import DIRECTORY

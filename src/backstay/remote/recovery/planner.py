@@ -12,6 +12,7 @@ from itertools import groupby
 from urllib.parse import urlsplit
 
 from backstay import errors
+from backstay.backups.companions.host_keys import HostKeys
 from backstay.errors import BackstayError
 from backstay.errors.suggest import advice
 from backstay.formats.membership import Member
@@ -20,7 +21,7 @@ from backstay.history.heads import KnownState
 from backstay.host.member.interface import Obstacle
 from backstay.recover import RecoverPlan
 from backstay.recover.data_stamp import data_has_changed
-from backstay.recover.host.encryption_keys import HostKeys, KeyPlan
+from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.reachability import find_obstacles, refuse_unreachable
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.choice import Ask, source_unclear

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.companions.collect import collect
+from backstay.backups.companions.host_keys import HostKeys
 from backstay.backups.companions.places import layout_of
 from backstay.errors.suggest import OWN, Command, options, suggest
 from backstay.host.discovery import HostFiles, InstallationKind
@@ -18,7 +19,7 @@ from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import Vote, missing_votes
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import external_etcd
-from backstay.recover.host.encryption_keys import HostKeys, KeyPlan
+from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.sources.choice import OtherHostSources
 from backstay.remote.recovery.api_servers import ApiServerHost, find_api_components
 from backstay.remote.recovery.request import Request, source_request, this_host

@@ -13,6 +13,7 @@ from itertools import chain
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.companions.host_keys import HostKeys, read_host_keys
 from backstay.backups.restore.drill_times import recall_times
 from backstay.backups.restore.drilled_files import was_drilled
 from backstay.durable import LocalDisk, scratch_directory
@@ -30,7 +31,7 @@ from backstay.recover.bootstrap.old_cluster import answers_at_once
 from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join, given_up_directories
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
-from backstay.recover.host.encryption_keys import HostKeys, KeyPlan, key_names, plan_keys, read_host_keys, stage_keys
+from backstay.recover.host.encryption_keys import KeyPlan, key_names, plan_keys, stage_keys
 from backstay.recover.host.facts import HostFacts, files_of
 from backstay.recover.host.kubernetes_release import release_notices
 from backstay.recover.host.new_host import FilesOfNewHost

@@ -1,0 +1,123 @@
+"""Whether the files of a backup decrypt its values.
+
+For the values of this host's API server, only the file that its flag names counts, because a new machine starts with that one.
+For the values of an API server on another host, any stored copy of its EncryptionConfiguration will do.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from backstay import errors
+from backstay.backups.assessment.findings import BACKUP_UNREADABLE
+from backstay.backups.companions.paths import has_cluster_keys, has_encryption_keys
+from backstay.backups.create.settings import BackupSettings
+from backstay.errors.findings import Finding
+from backstay.errors.suggest import advice
+from backstay.formats.assessment import Answer
+from backstay.kube.encryption.readability import Outcome, Readability, ValueGroup, check_store
+from backstay.kube.keys import PREFIXES
+from backstay.repository.points.companions import CompanionFile
+from backstay.snapshot.opened import OpenedStore
+from backstay.sources.key_text import key_text
+from backstay.text.encoding import decode_text
+from backstay.text.plural import counted
+
+if TYPE_CHECKING:
+    from backstay.backups.companions.host_keys import HostKeys
+
+_MOST_NAMED = 5
+
+
+class Readable(NamedTuple):
+    """The answer, its warning, and the number of decrypted Secrets."""
+
+    answer: Answer
+    findings: tuple[Finding, ...] = ()
+    secrets: int = 0
+
+
+def check_readable(store: OpenedStore, files: Sequence[CompanionFile], settings: BackupSettings) -> Readable:
+    """Decrypt every encrypted value of `store` with the EncryptionConfigurations among `files`."""
+    stored = list(_configurations(files))
+    server = _api_server(files, settings)
+    own = server.text if server is not None and server.text in stored else ""
+    prefixes = PREFIXES if server is None else tuple({server.etcd_prefix, *PREFIXES})
+    found = _decrypt(store, own, prefixes)
+    failed, secrets = _by_key(found), found.readable.get("secrets", 0)
+    of_server = {key: group for key, group in failed.items() if server is not None and group.resource}
+    is_elsewhere = bool(found.unknown)
+    for copy in stored:
+        if copy != own and failed.keys() != of_server.keys():
+            found = _decrypt(store, copy, prefixes)
+            failed = {key: group for key, group in _by_key(found).items() if key in failed} | of_server
+            secrets, is_elsewhere = max(secrets, found.readable.get("secrets", 0)), is_elsewhere or bool(found.unknown)
+
+    def is_kept_elsewhere(key: str, group: ValueGroup) -> bool:
+        if group.outcome is not Outcome.KEY_MISSING or (own and key in of_server):
+            return False
+        return settings.keys_elsewhere or group.provider == "kms"
+
+    wanted = {key: group for key, group in failed.items() if key not in settings.given_up}
+    if lost := {key: group for key, group in wanted.items() if not is_kept_elsewhere(key, group)}:
+        is_of_server = not lost.keys().isdisjoint(of_server)
+        return Readable(Answer.NO, (_finding(lost, server if is_of_server else None, settings),))
+    return Readable(Answer.ELSEWHERE if is_elsewhere or wanted else Answer.YES, secrets=secrets)
+
+
+def _configurations(files: Sequence[CompanionFile]) -> Iterator[str]:
+    for file in files:
+        if has_encryption_keys(file.listed.kind, file.content):
+            with suppress(UnicodeError):  # such as an editor's swap file
+                yield decode_text(file.content)
+
+
+def _api_server(files: Sequence[CompanionFile], settings: BackupSettings) -> HostKeys | None:
+    """The keys of this host's API server, if the backup has its files."""
+    if not has_cluster_keys(file.listed.path for file in files):
+        return None
+    from backstay.backups.companions.host_keys import read_host_keys
+    from backstay.host.discovery import HostFiles, discover
+
+    keys = read_host_keys(HostFiles(settings.root), discover(settings.root))
+    return keys if keys is not None and keys.has_api_server else None
+
+
+def _decrypt(store: OpenedStore, configuration: str, prefixes: Sequence[str]) -> Readability:
+    if configuration:
+        from backstay.kube.encryption.configuration import read_configuration
+
+        with suppress(errors.EncryptionConfigInvalid):  # such a file has no key
+            return check_store(store, read_configuration(configuration, ""), prefixes)
+    return check_store(store, None, prefixes)
+
+
+def _by_key(found: Readability) -> dict[str, ValueGroup]:
+    return {key_text(key): group for group in found.unreadable for key in group.etcd_keys}
+
+
+def _finding(lost: Mapping[str, ValueGroup], server: HostKeys | None, settings: BackupSettings) -> Finding:
+    first = next(iter(lost.values()))
+    values = counted(len(lost), "Secret" if all(group.resource == "secrets" for group in lost.values()) else "value")
+    key = f" with the key `{first.key_name}`" if first.key_name else ""
+    why = "the backup lacks that key" if first.outcome is Outcome.KEY_MISSING else first.outcome.value
+    if server is None:
+        step = (
+            "copy the API server's EncryptionConfiguration to this host, and add its path to `companions`, or to "
+            "--with-companions; if you keep it elsewhere, write `keys_elsewhere = true` in backstay.toml"
+        )
+    elif server.path:
+        step = f"do not restart the API servers, which may still have the key; put it back into {server.path}"
+    else:
+        why, step = "its API server has no --encryption-provider-config", "give the API server that flag again"
+    remedy = advice(
+        "{}. Then run `backstay run --now`. The last readable backup is kept. To give values up, list them below {} in "
+        "backstay.toml: given_up = {}",
+        step,
+        f"[clusters.{settings.cluster}]",
+        json.dumps([*settings.given_up, *list(lost)[:_MOST_NAMED]], ensure_ascii=False),
+    )
+    return BACKUP_UNREADABLE.at(settings.cluster, f"a new machine could not read {values}{key}: {why}", remedy=remedy)
