@@ -39,6 +39,7 @@ MOVED: Mapping[str, Mapping[str, str]] = {
 }
 """For each old package: the names that it had, and the present place of each name."""
 RENAMED: Mapping[str, str] = {
+    "backstay.backup.archive.base_backup": "backstay.backups.archive.service",
     "backstay.cluster.host": "backstay.host",
     "backstay.etcd.discovery": "backstay.host.discovery",
     "backstay.jobs.recover": "backstay.recover",

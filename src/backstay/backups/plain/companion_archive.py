@@ -22,7 +22,6 @@ def pack_companions(
             listed, member = file.listed, tarfile.TarInfo(file.listed.path.lstrip("/"))
             member.size, member.mode, member.mtime = len(file.content), listed.mode, int(time.timestamp())
             member.uid, member.gid, member.uname, member.gname = listed.uid, listed.gid, listed.owner, listed.group
-            member.pax_headers = {"comment": listed.kind}
             if listed.link:
                 member.type, member.linkname = tarfile.SYMTYPE, listed.link
             archive.addfile(member, io.BytesIO(file.content))

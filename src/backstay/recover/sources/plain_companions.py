@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.companions.paths import ENCRYPTION
+from backstay.backups.companions.paths import has_encryption_keys
 from backstay.backups.plain.file_names import AGE, COMPANIONS, companions_name
 from backstay.crypto.key_slots import AgeIdentity
 
@@ -24,9 +24,10 @@ def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Ite
         with suppress(OSError, tarfile.TarError, errors.BackstayError):  # another archive may have the same keys
             plain = next(filter(None, (identity.decrypt(path.read_bytes()) for identity in identities)), b"")
             with tarfile.open(fileobj=io.BytesIO(plain), mode="r:") as archive:
-                wanted = (one for one in archive if one.isfile() and one.pax_headers.get("comment") == ENCRYPTION)
-                for file in filter(None, map(archive.extractfile, wanted)):
-                    yield file.read().decode(errors="replace")
+                files = filter(None, (archive.extractfile(one) for one in archive if one.isfile()))
+                for content in (file.read() for file in files):
+                    if has_encryption_keys("", content):
+                        yield content.decode(errors="replace")
 
 
 def refuse_new_host(source: Path) -> None:

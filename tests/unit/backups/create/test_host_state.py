@@ -9,8 +9,11 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.backups.create.create import BACKUP_NOT_REMEMBERED, BackupOptions, run
+from backstay.backups.create.changed_records import Computing
+from backstay.backups.create.create import BACKUP_NOT_REMEMBERED, BackupTarget, create_backup
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.live_snapshot import NamedStore
+from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
@@ -204,10 +207,8 @@ def test_a_point_that_cannot_be_remembered_is_made_and_not_a_failure(tmp_path: P
     """A failure after the commit would make every retry add another backup."""
     repo = SampleRepository(spill=tmp_path)
     state = WriterState(tmp_path / "state", repo.repository().id, FullForMemories(), repo.writer)
-    with open_file(small_history().file(tmp_path / "snapshot.db")) as store:
-        report = run(
-            repo.repository(), store, BackupOptions("prod", {"kind": "test"}), state,
-            clock=repo.clock, entropy=repo.entropy, spill=tmp_path, progress=SilentProgress(),
-        )  # fmt: skip
+    with open_file(small_history().file(tmp_path / "snapshot.db")) as store, Computing() as computing:
+        target = BackupTarget(repo.repository(), state, BackupSettings("prod"), repo.clock, repo.entropy)
+        report = create_backup(target, NamedStore(store, tmp_path, computing), BackupOptions(), SilentProgress())
     assert [each.id for each in repo.catalogue().points] == [report.point.manifest.id]
     assert BACKUP_NOT_REMEMBERED.code in {each.code for each in report.findings}
