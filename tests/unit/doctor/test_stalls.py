@@ -74,6 +74,12 @@ def test_a_cheap_disk_and_upkeep_are_silent() -> None:
     assert find_ailments(logged(*((ago, line) for ago in THRICE for line in (SYNC, DEFRAGMENTED, PUT)))) == []
 
 
+def test_stalls_that_come_only_with_backups_are_shown_but_are_no_warning() -> None:
+    members = logged(*((ago, line) for ago in THRICE for line in ("sending database snapshot to client", SYNC, PUT)))
+    assert warned(members) == []
+    assert "just after a backup of cp2 began" in screen(facts(vitals=members))
+
+
 def test_the_elections_of_a_rolling_restart_and_of_a_moved_leader_are_silent() -> None:
     readings = [
         Reading(time=TIME, started=TIME - 10 - 20 * count, counters=Counters(elections=count)) for count in (3, 1, 0)

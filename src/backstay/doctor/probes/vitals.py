@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
+from statistics import median
 from typing import NamedTuple
 
 from backstay.doctor import service
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
 from backstay.doctor.repairs import journal as repair_journal
-from backstay.doctor.vitals.ailments import STALL_SECONDS, find_ailments
+from backstay.doctor.vitals.ailments import REPEATS, STALL_SECONDS, find_ailments
 from backstay.doctor.vitals.counters import Reading, period_until, reading_of
 from backstay.doctor.vitals.history import periods_of
 from backstay.doctor.vitals.log_events import OUT_OF_MEMORY, Event, EventKind, RecentLog, read_events
@@ -38,6 +40,8 @@ from backstay.recover import journal as recovery_journal
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.wait import poll
 from backstay.text.values import hex_id
+
+_log = logging.getLogger(__name__)
 
 GLANCE_SECONDS = 1.0
 WATCH_SECONDS = 6.0
@@ -91,9 +95,10 @@ def _joined(target: _Target, of_host: Vitals) -> _Target:
 def _is_suspect(members: Sequence[Vitals], facts: Facts) -> bool:
     """A glance can fall between two pauses, so any recent trace counts too."""
     recent = [replace(member, periods=tuple(member.last_hour)) for member in members]
-    has_slow_link = any(period.gain.slow_round_trips for member in recent for period in member.periods)
     was_late = facts.live is not None and facts.live.was_late
-    return was_late or has_slow_link or any(map(_is_delayed, members)) or bool(find_ailments(recent))
+    delayed, ailments = [member.name for member in members if _is_delayed(member)], find_ailments(recent)
+    _log.info("late answers: %s; delayed: %s; signs: %s", was_late, delayed, [one.evidence for one in ailments])
+    return bool(was_late or delayed or ailments)
 
 
 def _targets(facts: Facts) -> Iterator[_Target]:
@@ -194,13 +199,14 @@ def _has_had_delays(member: Vitals) -> bool:
 
 
 def _is_delayed(member: Vitals) -> bool:
+    """Whether much was slow during the glance. On a busy host, single requests and syncs always are."""
     seen = member.observation
     if seen.period is not None and member.reading is not None:
         gain = seen.period.gain
         is_stuck = member.reading.pending_writes and not gain.syncs
-        if is_stuck or gain.syncs_over_100ms or gain.slow_requests or gain.failed_writes:
+        if is_stuck or 4 * gain.syncs_over_100ms > gain.syncs or gain.slow_requests >= REPEATS or gain.failed_writes:
             return True
-    return bool(seen.pauses) or any(read - min(seen.answers) >= _SLOW_SECONDS for read in seen.reads)
+    return sum(seen.pauses) >= STALL_SECONDS or median(seen.reads or [0]) >= _SLOW_SECONDS
 
 
 def _is_defragmented(member: Vitals) -> bool:

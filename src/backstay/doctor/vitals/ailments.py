@@ -132,7 +132,7 @@ def _starved_process(member: Vitals, members: Sequence[Vitals]) -> Ailment | Non
         evidence = f"it waits for a processor most of the time, and needs {mean(seen.answers):.1f} s for any answer"
     elif late and _slow_disk(member, members) is None:
         evidence = f"{_described(late, 'pause')}, without a slow sync"
-        course = _course_of_events(late, member.now)
+        course = _course_of_events(late, member.now, members)
     else:
         return None
     evidence = "; ".join(filter(None, (evidence, member.pressure)))
@@ -142,7 +142,7 @@ def _starved_process(member: Vitals, members: Sequence[Vitals]) -> Ailment | Non
 def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     logged = _stalls(member, members, EventKind.SLOW_SYNC)
     slow = [period for period in member.last_hour if slow_syncs(period.gain) and not _is_upkeep(period)]
-    proofs, course = [], _course_of_events(logged, member.now)
+    proofs, course = [], _course_of_events(logged, member.now, members)
     if (watched := member.observation.period) is not None and slow_syncs(watched.gain):
         proofs, course = [f"{slow_syncs(watched.gain)} while doctor watched"], Course.OBSERVED
     elif slow:
@@ -169,7 +169,7 @@ def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> Ailment | None
     episodes = _episodes(event for event in large if keys[event.detail] >= REPEATS)
     logged = [event for episode in episodes if _keeps_busy(episode) for event in episode]
     heavy = list(filter(is_heavy, member.last_hour))
-    course = max(_course_of_events(logged, member.now), _course_of_periods(heavy, member))
+    course = max(_course_of_events(logged, member.now, members), _course_of_periods(heavy, member))
     if (watched := member.observation.period) is not None and is_heavy(watched):
         heavy, course = [watched], Course.OBSERVED
     proofs = [
@@ -205,7 +205,7 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     between_others = max(_slow_round_trips(one, other) for one in others for other in others)
     if min(own) < max(2, _CONTRAST * between_others) or _is_far_apart(members):
         return None
-    course = _course_of_events(member.events(EventKind.SLOW_REQUEST), member.now)
+    course = _course_of_events(member.events(EventKind.SLOW_REQUEST), member.now, members)
     if member.reads_slowly:
         course = max(course, Course.JUST_NOW)
     evidence = f"{sum(own)} round trips to and from it took over 0.2 s, unlike those between the others"
@@ -248,9 +248,10 @@ def _symptoms(members: Sequence[Vitals]) -> Ailment | None:
     restarts = list(_unexplained_restarts(members))
     if not (signs := [*signs, *restarts, *_disconnects(members)] or list(_earlier_stall(members))):
         return None
-    unasked = [episode for episode in _episodes(stalls) if not _backups_during(episode[:1], (), members)]
     failures = max(sum(one in failing and one.start > settled for one in member.last_hour) for member in members)
-    course = Course.REPEATED if restarts or max(elections, len(unasked), failures) >= REPEATS else Course.OVER
+    course = (
+        Course.REPEATED if restarts or max(elections, _repeats(stalls, members), failures) >= REPEATS else Course.OVER
+    )
     return Ailment(
         cause=Cause.UNKNOWN, member=None, evidence="; ".join(signs), course=Course.OBSERVED if present else course
     )
@@ -343,8 +344,13 @@ def _episodes(events: Iterable[Event]) -> list[list[Event]]:
     return episodes
 
 
-def _course_of_events(events: Sequence[Event], now: float) -> Course:
-    if len(_episodes(events)) >= REPEATS:
+def _repeats(events: Sequence[Event], members: Sequence[Vitals]) -> int:
+    """How often something has happened, except when somebody had just asked for a backup."""
+    return sum(not _backups_during(episode[:1], (), members) for episode in _episodes(events))
+
+
+def _course_of_events(events: Sequence[Event], now: float, members: Sequence[Vitals]) -> Course:
+    if _repeats(events, members) >= REPEATS:
         return Course.REPEATED
     is_fresh = sum(now - event.time <= _JUST_NOW_SECONDS for event in events) >= REPEATS
     return Course.JUST_NOW if is_fresh else Course.OVER
@@ -352,7 +358,7 @@ def _course_of_events(events: Sequence[Event], now: float) -> Course:
 
 def _course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
     """Counters do not say when in a period something happened. The log does, if it has any delay."""
-    if len(periods) >= REPEATS:
+    if sum(not period.gain.snapshots for period in periods) >= REPEATS:
         return Course.REPEATED
     if not periods or member.now - periods[-1].end > _JUST_NOW_SECONDS:
         return Course.OVER

@@ -42,6 +42,9 @@ _KINDS = {phrase: kind for kind, phrases in PHRASES.items() for phrase in phrase
 _DURATION = re.compile(
     r'(?:"(?:took|time spent|exceeded-duration)": ?"|duration of |too long \(|timeout for )((?:\d+(?:\.\d+)?(?:ms|h|m|s))+)'
 )
+_BRIEF = re.compile(r'took too long(?:","took":"| \()1\d\d[.m]')
+"""A request of less than 0.2 s. Such lines fill the log of every busy cluster."""
+_MAY_BE_HEAVY = re.compile(r"size:\d{6}|count:\d{4}")
 _KEY = re.compile(r'\bkey:\s?\\*"([^"]{1,200}?)\\*"')
 _SIZE = re.compile(r"size:(\d+)")
 _COUNT = re.compile(r"range_response_count:(\d+)")
@@ -124,6 +127,8 @@ def _events(lines: Sequence[_Line]) -> Iterator[Event]:
     for time, text in lines:
         if "starting to defragment" in text:  # etcd 3.4 does not say how long it took
             defragments_since = time
+        if _BRIEF.search(text) and not _MAY_BE_HEAVY.search(text):
+            continue
         kind = next((kind for phrase, kind in _KINDS.items() if phrase in text), None)
         if kind is None:
             continue
@@ -154,6 +159,8 @@ def _crashes(lines: Sequence[_Line]) -> Iterator[Event]:
     """
     started, has_served, is_stopped, reason = None, False, False, ""
     for number, (time, text) in enumerate(lines):
+        if '"level":"warn"' in text:
+            continue  # most lines of a long log, and none about a start or an end
         if BEGINS.search(text):
             has_served |= started is None and number > _LINES_OF_A_START
             if has_served and not is_stopped:
@@ -161,8 +168,6 @@ def _crashes(lines: Sequence[_Line]) -> Iterator[Event]:
             started, has_served, is_stopped, reason = time, False, False, ""
         elif SERVES in text:
             has_served = True
-        elif '"level":"warn"' in text:
-            continue  # most lines of a long log, and none about an end
         elif _KILLED_FOR_MEMORY.search(text):
             reason = OUT_OF_MEMORY
         elif not reason and _ORDERLY_END.search(text):
