@@ -265,6 +265,8 @@ def encode_advice(text: str) -> list[Any]:
                 return part.text
             case _Sudo():
                 return {"sudo": True}
+            case _Program():
+                return {"program": part.name}
             case _Call():
                 return {"call": part.name, "rest": list(map(encode, part.rest)), "options": sorted(part.options)}
             case _Remote():
@@ -280,6 +282,8 @@ def decode_advice(pieces: Iterable[Any]) -> Sentence:
     def decode(part: Any) -> _Part:
         if isinstance(part, str):
             return _Literal(part)
+        if "program" in part:
+            return _Program(part["program"])
         if "call" in part:
             return _Call(part["call"], tuple(map(decode, part["rest"])), frozenset(part["options"]))
         return _Sudo() if "sudo" in part else _Remote(part["host"], tuple(map(decode, part["parts"])))

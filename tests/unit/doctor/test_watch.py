@@ -17,6 +17,7 @@ from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Counters, Reading
 from backstay.doctor.vitals.history import MOST_SAMPLES, Sample, WatchHistory, periods_of, read_history, with_sample
 from backstay.doctor.watch import judge
+from backstay.errors.suggest import advice, decode_advice, encode_advice
 from backstay.text.typed_json import to_json
 from tests.support.incidents.doctor_triggers import TRIGGERS
 from tests.support.incidents.vital_signs import MONTH, TIME, gained
@@ -108,6 +109,12 @@ def test_an_alarm_does_not_end_because_etcd_stops_answering() -> None:
 @pytest.mark.parametrize(("lasts", "expected"), [(1, []), (20, [5, 20])])
 def test_one_stall_wakes_nobody(lasts: int, expected: list[int]) -> None:
     assert list(alerts(lambda at: TRIGGERS["slow-disk"]() if at < lasts else facts(), range(0, 40, 5))) == expected
+
+
+def test_advice_with_another_program_survives_the_file_of_an_alert() -> None:
+    """A file that cannot be read back counts as "nothing was sent", so each run would repeat the alert."""
+    remedy = advice("run `sudo kubeadm certs renew all`")
+    assert decode_advice(json.loads(json.dumps(encode_advice(remedy)))) == remedy
 
 
 def sampled(counters: Callable[[int], Counters], minutes: range) -> tuple[Sample, ...]:
