@@ -6,6 +6,7 @@ The oracle knows the world. It reads exit statuses, outcomes and the names of th
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -94,7 +95,8 @@ class World:
 def subjects_of(status: int, result: Any) -> set[str]:
     """The subjects of the troubles in the `result` of a command, whose exit `status` must agree."""
     findings = (result[0] if isinstance(result, list) else result)["findings"]
-    subjects = {finding["subject"] for finding in findings if finding["severity"] != "note"}
+    troubles = [finding for finding in findings if finding["severity"] != "note"]
+    subjects = {place for finding in troubles for place in re.split(", | and ", finding["subject"])}
     assert bool(status) == bool(subjects), findings
     return subjects
 
@@ -154,8 +156,13 @@ def dated_in_the_future(world: World) -> None:
 
 
 def uncompared(world: World) -> None:
-    """The host loses what it remembers, and keeps its keys."""
-    world.nights(2)
+    """The host loses what it remembers, and keeps its keys. At the same time, etcd loses its data."""
+    with world.etcd.client() as client:
+        for number in range(30):
+            client.kv.put(b"/app/%d" % number, b"1")
+        world.nights(2)
+        for number in range(30):
+            client.kv.delete_range(b"/app/%d" % number)
     shutil.rmtree(world.root / "state/history")
     for memory in world.root.glob("state/*/point-*"):
         memory.unlink()

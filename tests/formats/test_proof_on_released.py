@@ -49,7 +49,7 @@ def test_a_released_program_reads_and_continues_backups_with_comparisons(
             next(cli.state.glob("*/point-*")).unlink()
         cluster.put(b"a", b"%d" % number)
         status = cli.run("backup", cli.place, "--from", cluster.file(tmp_path / "source.db"), "-o", "json")
-        assert status == (0 if number < 2 else 3), "after the lost state, the second backup is uncompared"
+        assert status == 0, "a lost state is no warning without a sign of loss"
         made.append(json.loads(cli.out)["id"])
     cli.json("hold", "remove", cli.place, made[1], "--reason", "reinstalled")
     (files := tmp_path / "files").mkdir()
@@ -66,6 +66,5 @@ def test_a_released_program_reads_and_continues_backups_with_comparisons(
         assert plain in old(*rotate, "--dry-run", "-o", "json")
     cluster.put(b"a", b"today")
     status = cli.run("backup", cli.place, "--from", cluster.file(tmp_path / "source.db"))
-    # That release replaces the host's memory of the last backup, but stores no comparison with it.
-    assert (status, made[-1] in cli.err) == ((3, True) if release == "5e986bcf" else (0, False)), cli.err
+    assert status == 0, cli.err
     assert cli.json("hold", "list", cli.place) == []
