@@ -11,9 +11,11 @@ a row without an event between them, and checks the answers of those releases ag
 
 from __future__ import annotations
 
+import _thread
 import math
 import time
 from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 
 from backstay import errors
 from backstay.etcd.client import Client
@@ -53,7 +55,7 @@ def records(
         return
     answers = silences = 0
     sub, last = 0, max(1, first - 1)
-    with client.watch(key, range_end=range_end, start_revision=first, fragment=True) as watcher:
+    with _cancelling(client.watch(key, range_end=range_end, start_revision=first, fragment=True)) as watcher:
         for batch in _asking_for_progress(watcher):
             if batch is None:
                 if not _may_send_more(client, key, range_end, Revision(last), revision):
@@ -97,6 +99,21 @@ def follow(
                 main = int(event.item.mod_revision)
                 sub, last = (sub + 1, main) if main == last else (0, main)
                 yield _record(event, sub)
+
+
+@contextmanager
+def _cancelling(watcher: Watcher) -> Iterator[Watcher]:
+    """The garbage collector may close an abandoned reader in a thread that holds the connection's lock.
+
+    So another thread cancels its watch. `threading` would take locks too.
+    """
+    with ExitStack() as stack:
+        try:
+            yield stack.enter_context(watcher)
+        except GeneratorExit:
+            with suppress(RuntimeError):  # the interpreter is ending
+                _thread.start_new_thread(stack.pop_all().close, ())
+            raise
 
 
 def _state(client: Client, key: bytes, range_end: bytes, at: Revision) -> Iterator[Record]:
