@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import re
 import shlex
+import shutil
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -218,3 +221,119 @@ def test_a_restore_does_not_wait_for_storage_that_is_in_use(kind: str, victim: J
     put_all(day.etcd, VOLUME, CLAIM, pod, {**victim, "metadata": victim["metadata"] | ending})
     day.run(f"kube restore near {kind}/{victim['metadata']['name']} --wait 1h -y", 3)
     assert "Retain" in day.said and not day.server.writes
+
+
+def follow_advice(day: Day, report: Any) -> None:
+    for warning in report["warnings"]:
+        if "`" in warning:
+            day.run(f"{command_in(warning)} -y")
+    if report["stillMissing"]:
+        day.run(f"{report['stillMissing']['remedy']} -y")
+
+
+def scratch_comes_and_goes(day: Day, namespace: str) -> Any:
+    scratch = made("ConfigMap", "scratch", namespace=namespace)
+    put_all(day.etcd, scratch)
+    day.delete(scratch)
+    return scratch
+
+
+def test_a_later_scratch_object_does_not_cost_todays_work(day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    scratch_comes_and_goes(day, "pay")
+    follow_advice(day, day.restore("near"))
+    assert day.has_todays_work
+
+
+def test_lost_is_not_0_while_a_namespace_of_the_backup_is_gone(day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    scratch = scratch_comes_and_goes(day, "pay")
+    put_all(day.etcd, {**scratch, "metadata": scratch["metadata"] | {"uid": "new"}})
+    day.run("kube lost --from near", 3)
+
+
+def test_the_command_of_status_brings_back_what_status_names(day: Day) -> None:
+    many = [made("ConfigMap", f"c{number}") for number in range(20)]
+    put_all(day.etcd, *many)
+    day.run("backup near")
+    day.delete(*many)
+    day.compact()
+    day.run("backup near", 3)
+    scratch_comes_and_goes(day, "shop")
+    follow_advice(day, day.restore("near -n shop --identity key"))
+    assert day.server.find("configmap", "c0", "shop")
+
+
+@pytest.mark.parametrize("source", ["near", "files"])
+def test_a_compaction_within_the_deletion_loses_nothing_that_etcd_has(day: Day, source: str) -> None:
+    put_all(day.etcd, {**SHOP, "metadata": SHOP["metadata"] | {"deletionTimestamp": "2020-01-01T00:00:00Z"}})
+    day.compact()
+    day.delete(SETTINGS, TODAY, SHOP)
+    follow_advice(day, day.restore(f"{source} -n shop"))
+    assert day.has_todays_work, day.snapshots
+
+
+def test_a_folder_offers_the_version_from_the_middle_of_the_accident(day: Day) -> None:
+    day.delete(TODAY)
+    put_all(day.etcd, {**SETTINGS, "data": {"v": "last"}})
+    day.delete(SETTINGS, SHOP)
+    follow_advice(day, day.restore("files -n shop"))
+    assert (day.server.find("configmap", "settings", "shop") or {})["data"] == {"v": "last"}
+
+
+def test_a_folder_still_restores_after_the_advised_snapshot(day: Day) -> None:
+    put_all(day.etcd, made("ConfigMap", "survivor"))
+    day.delete(SETTINGS, TODAY)
+    day.run("kube restore files -n shop --dry-run")
+    day.run(command_in(next(said for said in day.said.splitlines() if "snapshot save" in said)))
+    day.run("kube lost --from files -n shop", 0, 3)
+    follow_advice(day, day.restore("files -n shop"))
+    assert day.has_todays_work
+
+
+def test_a_typing_error_does_not_discard_the_secured_history(day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.restore("near -n shpo", 2, 3)
+    day.compact()
+    follow_advice(day, day.restore())
+    assert day.has_todays_work
+
+
+def test_a_copy_has_todays_work_or_names_the_missing_time(day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    report = day.restore("near -n shop --to-namespace look")
+    assert report["gap"] or day.server.find("secret", "made-today", "look"), day.said
+
+
+def test_a_restore_does_not_delete_the_history_that_it_needs(day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.restore("near configmap/settings -n shop")
+    day.compact()
+    os.utime(day.snapshots[0], (time.time() - 8 * 86400,) * 2)
+    day.restore("near -n shop", 0, 3)
+    assert day.has_todays_work, day.snapshots
+
+
+def test_a_replaced_node_whose_etcd_went_back_is_a_warning(day: Day, tmp_path: Path) -> None:
+    day.etcd.stop()
+    shutil.copytree(tmp_path / "data", tmp_path / "old")
+    day.etcd.start()
+    put_all(day.etcd, *(made("Secret", f"s{number}") for number in range(4)))
+    day.run("backup near")
+    day.etcd.stop()
+    shutil.rmtree(tmp_path / "data")
+    (tmp_path / "old").rename(tmp_path / "data")
+    day.etcd.start()
+    day.environment["BACKSTAY_STATE_DIR"] = str(tmp_path / "new-state")
+    day.run("admit near --root-key kit --writer new")
+    for _ in range(2):
+        day.run("backup near", 0, 3)
+    day.run("admit near --root-key kit --writer new", 0, 3)
+    day.run("status near", 3)
+
+
+def test_the_missing_time_of_a_copied_file_begins_when_it_was_saved(day: Day) -> None:
+    Path("files/night.db").rename("files/etcd-backup-20200101-020000.db")  # as after scp
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.compact()
+    assert day.restore("files -n shop")["gap"]["since"].startswith("2020"), day.said

@@ -19,12 +19,13 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from itertools import chain, cycle, pairwise
+from itertools import chain, cycle, pairwise, takewhile
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
 from backstay import errors
 from backstay.errors.suggest import fragment
+from backstay.formats.break_kind import decode_hold_reason
 from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents, deletions_around
 from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
@@ -38,11 +39,12 @@ from backstay.repository.lineage.locked_backups import key_needed, of_other_hist
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.selection import LATEST, choose_point
 from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import has_most_keys_back, open_breaks
 from backstay.repository.retention.pins import explaining_sweeps, reserved
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.point_in_time import state_name
 from backstay.resolve.recent_history import RecentHistory
-from backstay.resolve.recent_losses import Comparison, RecentLosses, missing_before
+from backstay.resolve.recent_losses import Comparison, RecentLosses
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
@@ -143,9 +145,11 @@ class StateSearch:
                 return StateChoice(likely=replace(self._newest_readable(), gap=self._gap_after(newest)))
             accident, older, passed = passed[0], passed[1:], []
         likely = self._before(accident)
-        if accident.first.losses.is_recent and not self._passes_over_backups(accident):
-            missing = missing_before(accident, newest, present)
-            likely = replace(likely, passed_over=LostObjects(objects=missing, at=self._newest_readable().at))
+        unsearched = ""
+        try:
+            likely = replace(likely, passed_over=self._passed_over(accident, newest, scope, present))
+        except errors.BackstayError as problem:
+            unsearched = str(problem)
         undone = (
             next((earlier for earlier in found if earlier.has_overwritten), None) if accident.may_be_restore else None
         )
@@ -157,8 +161,29 @@ class StateSearch:
             listed = [backup, likely]
         else:
             listed = []
-        choice = StateChoice(likely=likely, alternatives=_distinct(listed))
+        choice = StateChoice(likely=likely, alternatives=_distinct(listed), unsearched=unsearched)
         return self._with_earlier_deletions(choice, accident, chain(older, filter(None, [undone]), found))
+
+    def _passed_over(
+        self, accident: Accident, newest: Losses, scope: Scope, present: Present
+    ) -> tuple[LostObjects, ...]:
+        """Looks back to the newest backup, or to the one before an earlier deletion of which `status` still warns."""
+        repository, timeline = self._repository, self._timeline
+        holds = (hold for hold in open_breaks(repository) if decode_hold_reason(hold.reason).is_deletion)
+        held = {point for hold in holds if not has_most_keys_back(repository, hold) for point in hold.points}
+        reported = [
+            timeline.facts(point).revision
+            for point, alarming in pairwise(timeline.points)
+            if point.id in held and timeline.facts(alarming).revision <= accident.first.revision
+        ]
+        losses: Iterable[Loss | Horizon] = ()
+        if reported:
+            losses = takewhile(lambda loss: loss.revision >= min(reported), self._losses(newest, scope, present))
+        elif accident.first.losses.is_recent and not self._passes_over_backups(accident):
+            losses = self._after_end(newest, scope, partial(Losses.since_end, present=present))
+        return self._recent.passed_over(
+            _up_to_horizon(accidents(losses)), accident.state_before, present, self._name_before
+        )
 
     def _with_earlier_deletions(self, choice: StateChoice, last: Accident, earlier: Iterator[Accident]) -> StateChoice:
         """`choice` with the state before each earlier accident that has deleted another version of an object of `last`."""
@@ -231,9 +256,7 @@ class StateSearch:
             recent_source=self._recent.source_of(first) if is_recent else "",
             gap=self._gap_after(first.losses) if first.is_in_gap else None,
             whole_accident=self._whole_accident(accident),
-            newer=self._lost_objects(newer, self._ends[newer[-1].losses])
-            if (newer := accident.newer_versions())
-            else None,
+            newer=self._recent.lost_objects(accident.newer_versions(), self._name_before),
         )
 
     def _start_of(self, losses: Losses) -> Revision | None:
@@ -255,13 +278,11 @@ class StateSearch:
             return None
         end = self._ends[losses]
         everywhere = (_timed(loss, end.window) for loss in Losses(losses.objects, Scope()).after(start))
-        return self._lost_objects(deletions_around(accident, everywhere), end)
+        deletions = deletions_around(accident, everywhere)
+        return self._recent.lost_objects(deletions, lambda loss: self._name(end, loss.revision)) or LostObjects()
 
-    def _lost_objects(self, deletions: Sequence[Loss], end: State) -> LostObjects:
-        """Those of the deleted objects that the state before all `deletions` has. That state is in the source of `end`."""
-        revision = min((loss.revision for loss in deletions), default=0)
-        objects = tuple(loss.object for loss in deletions if loss.object.create_revision <= revision)
-        return LostObjects(objects=objects, at=self._name(end, revision))
+    def _name_before(self, loss: Loss) -> str:
+        return self._name(self._ends[loss.losses], loss.revision)
 
     def _name(self, end: State, revision: int | None) -> str:
         return state_name(end.point.id, self._timeline.facts(end.point).revision, revision)

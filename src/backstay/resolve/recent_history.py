@@ -8,7 +8,7 @@ The API server compacts etcd's history every five minutes. So a restore saves a 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -22,7 +22,8 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.kube.cluster_uid import is_same_etcd
 from backstay.kube.export.facts import look_up
 from backstay.kube.export.references import FIRST_NAMESPACE
-from backstay.kube.history.losses import Present
+from backstay.kube.history.accidents import accidents
+from backstay.kube.history.losses import Losses, Present, Scope
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.restore.undo_file import RESTORE_DIRECTORY
 from backstay.kube.safe_access import text
@@ -70,14 +71,14 @@ class RecentHistory(Closing):
         self, sources: Sources, settings: Settings, keys: Sequence[Path] = (), present: Present | None = None
     ) -> None:
         self._sources, self._settings, self._keys, self._present = sources, settings, keys, present
-        self._opened = ExitStack()
+        self._opened, self._backed_up = ExitStack(), Revision(0)
         self.directory = sources.access.state_directory / RESTORE_DIRECTORY
         self.why_missing = "etcd has compacted its history"
         self.secured: Path | None = None
         """The snapshot that this command has saved."""
 
     def secure(self, reporter: Reporter) -> None:
-        """Save a snapshot of the running etcd, and remove old ones. After a failure, etcd itself is read."""
+        """Save a snapshot of the running etcd. After a failure, etcd itself is read."""
         if self._live is None:
             return
         file = self.directory / f"etcd-{self._live.time:%Y%m%dT%H%M%S.%fZ}.db"
@@ -85,9 +86,6 @@ class RecentHistory(Closing):
         try:
             with translated(self.directory):
                 make_directories(LocalDisk(), self.directory, 0o700)
-                for old in self._files():
-                    if self._live.time - modification_time(old) > _KEPT_FOR:
-                        old.unlink()
             with running_source(self._options, clock=SystemClock(), with_others=False) as member:
                 save(file, member.source, progress=progress)
             self.secured = file
@@ -97,12 +95,24 @@ class RecentHistory(Closing):
         finally:
             progress.finish()
 
-    def discard(self) -> None:
-        """Remove the snapshot that this command has saved, because the restore does not need it."""
-        if self.secured is not None:
-            with suppress(OSError):
+    def tidy(self, needed: Collection[str]) -> None:
+        """Remove the old snapshots, and the new one if it has secured no deletion in any scope. The `needed` ones stay."""
+        if self.secured is None:
+            return
+        with suppress(OSError, errors.BackstayError):
+            oldest = modification_time(self.secured) - _KEPT_FOR
+            if str(self.secured) not in needed and not self._has_secured_deletion():
                 self.secured.unlink()
                 self.secured = None
+            for file in self._files():
+                if str(file) not in needed and modification_time(file) < oldest:
+                    file.unlink()
+
+    def _has_secured_deletion(self) -> bool:
+        for part in (part for part in self._snapshots if part.source == str(self.secured)):
+            for last in accidents(Losses(part.objects, Scope()).after(max(part.first, self._backed_up))):
+                return self.part_with(last.last.revision, part.objects) is part
+        return False
 
     def after(self, backup: Objects, until: int | None = None) -> Iterator[HistoryPart]:
         """The known parts of the history from `backup` up to the revision `until`, newest first and without overlaps."""
@@ -111,6 +121,7 @@ class RecentHistory(Closing):
                 if part.source in (LIVE, str(self.secured)):
                     self.why_missing = _OTHER_CLUSTER
                 continue
+            self._backed_up = max(self._backed_up, backup.revision)
             first = max(part.first, backup.revision)
             last = Revision(min(part.objects.revision, until or part.objects.revision))
             if first <= last and first != until:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
 from itertools import chain
@@ -21,6 +21,9 @@ from backstay.text.values import Revision
 
 Comparison = Callable[[Losses], Iterator[Loss]]
 """Finds the losses between the end of a source and a later state."""
+StateName = Callable[[Loss], str]
+"""Returns the --at of the state before a loss."""
+_MOST_PASSED_OVER = 3
 
 
 class RecentLosses:
@@ -61,15 +64,32 @@ class RecentLosses:
         """When a part of the history ends; None for a backup."""
         return self._parts[losses].time if losses.is_recent else None
 
+    def lost_objects(self, deletions: Sequence[Loss], name: StateName) -> LostObjects | None:
+        """Those of the deleted objects that the state before all `deletions` has."""
+        if not deletions:
+            return None
+        first = min(deletions, key=lambda loss: loss.revision)
+        objects = tuple(loss.object for loss in deletions if loss.object.create_revision <= first.revision)
+        return LostObjects(
+            objects=objects, at=name(first), recent_source=self.source_of(first), is_before_gap=first.is_in_gap
+        )
+
+    def passed_over(
+        self, found: Iterable[Accident], chosen: Objects, present: Present, name: StateName
+    ) -> tuple[LostObjects, ...]:
+        """What the largest accidents before the `chosen` state have left missing. A small deletion must not hide a larger one."""
+        in_chosen, seen, missing = present_in(chosen), set[bytes](), []
+        for accident in (accident for accident in found if accident.last.revision < chosen.revision):
+            deletions = [loss for key, loss in accident.deletions.items() if key not in seen]
+            seen.update(accident.deletions)
+            missing.append(
+                [one for one in deletions if is_gone(in_chosen(one.object)) and is_gone(present(one.object))]
+            )
+        largest = sorted(missing, key=len, reverse=True)[:_MOST_PASSED_OVER]
+        return tuple(filter(None, (self.lost_objects(deletions, name) for deletions in largest)))
+
     def _was_replaced(self, obj: KubernetesObject) -> bool:
         return (text(obj.json, "metadata", "uid"), str(obj.mod_revision)) in self._replaced
-
-
-def missing_before(accident: Accident, backup: Losses, present: Present) -> tuple[KubernetesObject, ...]:
-    """The objects of `backup` that were gone before `accident`, and still are. A small deletion must not hide a larger one."""
-    before = present_in(accident.first.losses.objects.at(accident.first.revision))
-    lost = (loss.object for loss in backup.since_end(before))
-    return tuple(obj for obj in lost if is_gone(before(obj)) and is_gone(present(obj)))
 
 
 def state_after_file(
@@ -78,10 +98,22 @@ def state_after_file(
     """The state before the last accident in or after a snapshot file. `at` is a revision of `recent_source`, or of the file."""
     recent, backup = RecentLosses(history), Losses(file, scope)
     later = recent.after(backup, scope, partial(Losses.since_end, present=present))
-    accident = next(accidents(chain(later, backup.after(Revision(max(1, file.source.compact_revision))))), None)
+    found = list(accidents(chain(later, backup.after(Revision(max(1, file.source.compact_revision))))))
+    accident = next(iter(found), None)
     if accident is not None and accident.first.revision < file.revision and not accident.is_named:
         accident = None  # a deletion before the backup may have been deliberate
-    state = partial(WholeState, time=None, backup_time=saved, accident=str(accident or ""))
+
+    def name(loss: Loss) -> str:
+        return str(loss.revision)
+
+    state = partial(
+        WholeState,
+        time=None,
+        backup_time=saved,
+        accident=str(accident or ""),
+        newer=recent.lost_objects(accident.newer_versions() if accident else (), name),
+        passed_over=recent.passed_over(found, accident.state_before if accident else file, present, name),
+    )
     if accident is None or accident.first.revision == file.revision:
         return state(at="", gap=None if recent.continues(backup) else Gap(since=saved, why=history.why_missing))
     first = accident.first
@@ -90,5 +122,4 @@ def state_after_file(
         at=str(first.revision),
         recent_source=recent.source_of(first),
         gap=gap if first.is_in_gap else None,
-        passed_over=LostObjects(objects=missing_before(accident, backup, present)),
     )

@@ -20,6 +20,7 @@ from backstay.kube.export.references import CONTAINERS, Reference
 from backstay.kube.helm import revision_of
 from backstay.kube.history.edits import may_be_restore
 from backstay.kube.history.losses import Horizon, Loss
+from backstay.kube.objects import Objects
 from backstay.text.plural import counted
 
 
@@ -58,13 +59,17 @@ class Accident:
         edits = [edit for edit in self._edits.values() if edit.losses.differs(edit.object, edit.after)]
         return bool(edits) and all(may_be_restore(edit.object.json, edit.after) for edit in edits)
 
+    @property
+    def state_before(self) -> Objects:
+        return self.first.losses.objects.at(self.first.revision)
+
     def newer_versions(self) -> list[Loss]:
         """The deletions of objects that were created or changed after the accident began. The state before it lacks these."""
         first = self.first
         written = [loss for loss in self.deletions.values() if loss.object.mod_revision > first.revision]
         if not written:
             return []
-        before = first.losses.objects.at(first.revision)
+        before = self.state_before
         return [
             loss
             for loss in written

@@ -24,6 +24,8 @@ class LostObjects:
 
     objects: tuple[KubernetesObject, ...] = ()
     at: str = ""
+    recent_source: str = ""
+    is_before_gap: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,5 +45,5 @@ class WholeState:
     """What the accident has deleted in any scope; None if no history tells that."""
     newer: LostObjects | None = None
     """The deleted objects of which this state lacks the last version."""
-    passed_over: LostObjects | None = None
-    """The objects of the newest backup that were deleted before this state, and are still missing."""
+    passed_over: tuple[LostObjects, ...] = ()
+    """What earlier accidents have deleted, and is still missing."""

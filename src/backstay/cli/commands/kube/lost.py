@@ -101,6 +101,7 @@ def lost(
         with replace(kube, sources=replace(finder.kube.sources, cluster="")).open(_LIVE, call.reporting, at="") as live:
             state = finder.for_comparison(scope, present_in(live))
     first, kube = state.source, state.kube
+    earlier = [str(obj.identity) for one in state.found.passed_over for obj in one.objects] if state.found else []
     at_second = str(to_revision) if to_revision else None
     with (
         HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets,
@@ -120,11 +121,13 @@ def lost(
             found.append((change.key, lines, {} if is_text else render.change_plain(safe)))
         with call.reporting.waiting("reading the history"):
             times = deletions(after, set(deleted))
-        is_absent = not counts and warn_if_absent((before, after), resources, namespace, call.reporting)
+        is_absent = not counts and not earlier and warn_if_absent((before, after), resources, namespace, call.reporting)
     if call.output is Format.TABLE:
         for key, (title, *fields), _ in found:
             click.echo("\n".join([title + printable(_when(times.get(key))), *fields]), color=colours)
         click.echo(_ending(answer, counts, restore))
+        if earlier:
+            click.echo(f"{len(earlier)} deleted earlier, and still missing: see the warning")
         if deleted and not doubt:
             later = _LIVE if to_revision else last
             click.echo(
@@ -142,6 +145,7 @@ def lost(
                 "counts": {kind.value: counts[kind] for kind in Change},
                 "at": kube.sources.at,
                 "gap": state.gap,
+                "deleted_earlier": [*earlier],
                 "restored": answer.restored,
                 "by_itself": answer.by_itself,
                 "not_listed": [_not_listed_plain(entry) for entry in answer.not_listed],
@@ -154,7 +158,7 @@ def lost(
     if is_absent:
         return ExitStatus.USAGE
     is_lost = any(counts[kind] for kind in Change if kind is not Change.CREATED)
-    return ExitStatus.WARNINGS if is_lost else None
+    return ExitStatus.WARNINGS if is_lost or earlier else None
 
 
 def _when(deleted: Moments | None) -> str:

@@ -172,8 +172,10 @@ def command(
         typed, finder = kube, StateFinder(call, kube, source, target)
         if missing_in is not None:
             choice = finder.as_typed()
-        elif into_other_cluster or to_namespace is not None:
+        elif into_other_cluster:
             choice = finder.newest()
+        elif to_namespace is not None:
+            choice = finder.for_copy(living.present)
         else:
             scope = Scope(
                 requests=requests_of(words),

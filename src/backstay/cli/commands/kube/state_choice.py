@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
+from backstay.backups.folder.timestamps import UnclearDate, dated
 from backstay.cli.commands.kube.options import KubeSettings
 from backstay.cli.commands.kube.state_read import restore_command, typed_connection
 from backstay.cli.context import Call
@@ -70,6 +71,22 @@ class StateFinder:
         with self._history(None) as history, self._search(history) as search:
             return self._use(search.newest(), self._source)
 
+    def for_copy(self, present: Present) -> ChosenState:
+        """As `newest`. People look at a copy before they restore, so etcd's history is secured for that restore."""
+        if not self.has_choice:
+            return self.as_typed()
+        with self._secured_history(present) as history:
+            history.tidy(())
+            if self._is_folder:
+                with self.kube.open(self._source, self._call.reporting) as objects:
+                    file = file_of_opened(objects)
+                state, backup = WholeState(at="", time=None, backup_time=_saved_time(file)), str(file)
+            else:
+                with self._search(history) as search:
+                    state, backup = search.newest(), self._source
+        gap = Gap(since=state.time or state.backup_time, why="a copy reads only the backups")
+        return self._use(replace(state, gap=gap), backup)
+
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
         """The state before the last accident in `scope`, for a command that only reads."""
         with self._history(present) as history:
@@ -84,9 +101,7 @@ class StateFinder:
             return self.as_typed()
         with self._secured_history(present) as history:
             choice, backup = self._choose(history, scope, present)
-            states = (choice.likely, *choice.alternatives)
-            if not any(state.recent_source == str(history.secured) or state.newer for state in states):
-                history.discard()
+            history.tidy(_recent_sources(choice))
         return self._use(_ask_for_state(choice, self._call), backup)
 
     def _secure_named_state(self, present: Present) -> None:
@@ -127,12 +142,12 @@ class StateFinder:
         if self._is_folder:
             with self.kube.open(backup, reporting) as objects, reporting.waiting(_SEARCHING):
                 file = file_of_opened(objects)
-                state = state_after_file(objects, modification_time(file), history, scope, present)
+                state = state_after_file(objects, _saved_time(file), history, scope, present)
             choice, backup = StateChoice(likely=state), str(file)
         else:
             with self._search(history) as search, reporting.waiting(_SEARCHING):
                 choice = search.choose(scope, present)
-        if any(state.recent_source == LIVE for state in (choice.likely, *choice.alternatives)):
+        if LIVE in _recent_sources(choice):
             self._warn_of_expiry()
         return choice, backup
 
@@ -171,16 +186,32 @@ class StateFinder:
 
     def _lacks(self, state: WholeState, backup: str) -> Iterator[str]:
         def restoring(lost: LostObjects) -> Command:
-            restore = restore_command(backup, lost.at, needs_etcd=True)
+            source = lost.recent_source if self._is_folder and lost.recent_source else backup
+            restore = restore_command(source, lost.at, needs_etcd=True)
             return fragment("{}{} {}", restore, self._cluster_options, arguments(naming(lost.objects)))
 
-        if (lost := state.passed_over) and lost.objects:
-            names = printable(summary(lost.objects))
-            yield advice("an earlier deletion has taken {}; if that was not intended, run `{}`", names, restoring(lost))
+        for earlier in state.passed_over:
+            names = printable(summary(earlier.objects)) + " (later changes may be missing)" * earlier.is_before_gap
+            yield advice(
+                "an earlier deletion has taken {}; if that was not intended, run `{}`", names, restoring(earlier)
+            )
         if (lost := state.newer) and lost.objects:
             command = fragment("{}{}", restoring(lost), options("--overwrite", naming(lost.objects)))
             names = printable(summary(lost.objects))
             yield advice("this state lacks the last version of {}; to get it, run `{}` afterwards", names, command)
+
+
+def _recent_sources(choice: StateChoice) -> set[str]:
+    states = (choice.likely, *choice.alternatives)
+    return {one.recent_source for state in states for one in (state, state.newer, *state.passed_over) if one}
+
+
+def _saved_time(file: Path) -> datetime:
+    """A copy has a new modification time, so an earlier time in its name counts."""
+    modified = modification_time(file)
+    with suppress(UnclearDate):
+        return min(modified, dated(file.name, modified).time)
+    return modified
 
 
 def _gap_text(gap: Gap, now: datetime) -> str:
