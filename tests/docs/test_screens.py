@@ -67,6 +67,7 @@ spec:
 _RANDOM = re.compile(r"\b(?:[0-9a-f]{64}|[0-9a-f]{16}|(?<=--plan )[0-9a-f]{8})\b")
 _SIZE = re.compile(r"[\d.]+(?= [kMG]?B\b)|(?<=127\.0\.0\.1:)\d+")
 _CLOCK = re.compile(r"(?<=next run ).*|(?<=backup is ).*(?= old)|\d{4}-\d\d-\d\d|\d\d:\d\d|(?<=objects restored, ).*")
+_SECONDS = re.compile(r"(?<=#):\d\d|(?<=  )\d[\dms]*[ms]\b")
 _DIGITS = "0b75a26ef298fc3e" * 4
 
 
@@ -290,7 +291,7 @@ def demo(directory: Path) -> Iterator[tuple[str, str]]:
     environment = {"HOME": str(directory), "TMPDIR": str(directory), "NO_COLOR": "1", "USER": "op"}
     status, said = on_a_terminal("demo", "--no-console", "--quiet", environment=environment)
     assert status == 0, said
-    yield "demo", "$ backstay demo --no-console\n" + _CLOCK.sub("#", _stable(said))
+    yield "demo", "$ backstay demo --no-console\n" + _SECONDS.sub("#", _CLOCK.sub("#", _stable(said)))
     (directory / "backup.db").write_bytes(read_snapshot("before"))
     words = ("console", "backup.db", "--no-browser", "--port", "0", "--quiet")
     _, said = on_a_terminal(*words, environment=environment, directory=directory, until="stops the console.\r\n")
