@@ -163,3 +163,26 @@ def test_the_first_page_shows_how_things_are_and_its_chart_needs_no_key(host: Ho
     assert re.findall(r'class="keys-line" d="(.*?)"', Path("page.html").read_text())[0].count("V") == 2
     host.shift += timedelta(days=5)
     assert tones() == ["bad", "bad", "good"]
+
+
+def test_the_hold_stays_while_roles_of_the_accident_are_missing(host: Host) -> None:
+    own = ["/registry/clusterroles/webshop", "/registry/clusterrolebindings/webshop"]
+    host.night(put=own)
+    host.night(delete=[*SHOP, *own])
+    host.night(put=SHOP)
+    assert [hold["until"] for hold in host.holds()] == [None, None]
+
+
+def test_the_hold_stays_for_the_rest_of_a_deletion_that_a_backup_has_interrupted(host: Host) -> None:
+    host.night(delete=SHOP[1:16])
+    host.night(delete=SHOP)
+    host.night(put=SHOP[:16])
+    assert [hold["until"] for hold in host.holds()] == [None, None]
+
+
+def test_an_acceptance_names_the_place_that_was_away(host: Host) -> None:
+    away = Path("far").rename("away")
+    host.night(delete=SHOP)
+    away.rename("far")
+    assert host.accept() == 0
+    assert "far has no such hold" in host.err

@@ -101,4 +101,4 @@ def test_roles_come_later_and_cost_nothing(host: GoldenHostCli) -> None:
     assert "only these hosts, the maintainers, may do that: vault" in host.err
     other_history = small_history().file(host.directory / "other.db")
     assert host.run("backup", host.place, "--from", other_history, "--cluster", "prod") == 3
-    assert "is held" in host.err, "a host that may not maintain can still hold a backup"
+    assert "hold remove" in host.err, "a host that may not maintain can still hold a backup"

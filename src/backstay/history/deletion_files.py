@@ -36,7 +36,7 @@ class DeletionFiles:
         with suppress(*_UNREADABLE):
             summary, hashes = map(json.loads, self._file(backup).read_bytes().splitlines())
             deletion = from_json(Deletion, summary)
-            if [group.deleted for group in deletion.groups] == list(map(len, hashes)):
+            if all(group.deleted <= len(keys) for group, keys in zip(deletion.groups, hashes, strict=True)):
                 return FollowedDeletion(deletion, hashes)
         return None
 

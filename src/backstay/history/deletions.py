@@ -7,6 +7,7 @@ object that is back may have other content.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -21,41 +22,49 @@ NAMESPACES = "namespaces"
 
 
 class FollowedDeletion(NamedTuple):
-    """A deletion, and the hashes of the keys in each of its groups."""
+    """A deletion, and the hashes of the keys in each of its groups: first the deleted ones, then those that may follow."""
 
     deletion: Deletion
     hashes: Sequence[Sequence[int]]
 
 
 def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported: bool) -> FollowedDeletion:
-    """The counted keys of `backup` that a later state lacks."""
+    """The keys of `backup` that a later state lacks. The deletion may not have ended, so the rest of its namespaces is noted."""
     present = set(after.hashes)
     names = {folder.namespace for folder in before.folders}
     namespaces = {key: name for name in names for key in _keys_of_namespace(name)}
     gone: dict[tuple[str, str], list[int]] = {}
-    for key, folder in before.counted_keys():
-        if key not in present:
-            gone.setdefault((folder.resource, namespaces.get(key, folder.namespace)), []).append(key)
+    left: dict[tuple[str, str], list[int]] = {}
+    hit: Counter[str] = Counter()
+    for key, folder in before.followed_keys():
+        namespace = namespaces.get(key, folder.namespace)
+        (left if key in present else gone).setdefault((folder.resource, namespace), []).append(key)
+        hit[namespace] += key not in present
+    tenth = hit.total() / 10
+    left = {(resource, name): keys for (resource, name), keys in left.items() if name and hit[name] > tenth}
+    gone |= {group: [] for group in left if group not in gone}
     groups = tuple(
         DeletedKeys(resource=resource, namespace=namespace, deleted=len(keys), missing=len(keys))
         for (resource, namespace), keys in gone.items()
     )
     has_objects = any(before.resources or ()) and _birth_of_cluster(before) == _birth_of_cluster(after)
     deletion = Deletion(backup=backup, groups=groups, has_objects=has_objects, is_reported=is_reported)
-    return FollowedDeletion(deletion, list(gone.values()))
+    return FollowedDeletion(deletion, [keys + left.get(group, []) for group, keys in gone.items()])
 
 
 def count_missing(followed: FollowedDeletion, state: KeyTable, now: datetime) -> FollowedDeletion:
     """`followed` with the number of its keys that `state` lacks. A key that came back, and went again, is missing."""
     present = set(state.hashes)
-    groups = tuple(
-        replace(group, missing=sum(key not in present for key in keys))
-        for group, keys in zip(followed.deletion.groups, followed.hashes, strict=True)
-    )
-    deletion = replace(followed.deletion, groups=groups)
+    groups, hashes = [], []
+    for group, keys in zip(followed.deletion.groups, followed.hashes, strict=True):
+        left = keys[group.deleted :] if followed.deletion.restored is None else ()
+        deleted = [*keys[: group.deleted], *(key for key in left if key not in present)]
+        groups.append(replace(group, deleted=len(deleted), missing=sum(key not in present for key in deleted)))
+        hashes.append([*deleted, *(key for key in left if key in present)])
+    deletion = replace(followed.deletion, groups=tuple(groups))
     if deletion.is_reported and deletion.restored is None and 10 * deletion.missing <= deletion.deleted:
         deletion = replace(deletion, restored=now.timestamp())
-    return followed._replace(deletion=deletion)
+    return FollowedDeletion(deletion, hashes)
 
 
 def _keys_of_namespace(name: str) -> list[int]:

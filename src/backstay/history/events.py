@@ -236,7 +236,7 @@ def _main_namespaces(deletion: Deletion) -> Counter[str]:
 
 
 def _deleted_namespaces(deletion: Deletion) -> set[str]:
-    return {group.namespace for group in deletion.groups if group.resource == NAMESPACES}
+    return {group.namespace for group in deletion.groups if group.resource == NAMESPACES and group.deleted}
 
 
 def _noun(deletion: Deletion) -> str:

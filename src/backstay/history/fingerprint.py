@@ -54,6 +54,8 @@ _WORKLOADS = frozenset(
     (b"pods", b"replicasets", b"jobs", b"controllerrevisions", b"services/endpoints", b"endpointslices")
 )
 """Controllers create and delete these by the hundred, in a node upgrade or overnight. So their number shows no loss."""
+_ALSO_OF_USERS = frozenset(("clusterroles", "clusterrolebindings", "priorityclasses", "roles", "rolebindings"))
+"""A control plane writes some of these, so they are not counted. Nothing brings back those that people wrote."""
 _MOST_RESOURCES = 2000
 _MOST_FOLDERS = 50_000
 """With more, the first line of a stored fingerprint could get too long."""
@@ -104,7 +106,7 @@ def _numbers() -> array[int]:
 
 
 class Folder(NamedTuple):
-    """The resource and the namespace of the users' keys from the position `start` of a `KeyTable` up to the next folder."""
+    """The resource and the namespace of the lasting keys from the position `start` of a `KeyTable` up to the next folder."""
 
     start: int
     resource: str
@@ -137,29 +139,28 @@ class KeyTable:
             table.mod_revisions.append(max(0, mod_revision))
             table.versions.append(max(0, version))
             table.kinds.append(kind := kind_of(key, lease))
-            if kind is not KeyKind.USER:
+            if kind not in LASTING:
                 continue
             found = _RESOURCE.match(key)
             resource, namespace = names = found.groups(b"") if found else (b"", b"")
             if names != last:
                 last = names
                 folders.append(Folder(len(table.hashes) - 1, resource.decode(), namespace.decode()))
-            if resource not in _WORKLOADS:
+            if kind is KeyKind.USER and resource not in _WORKLOADS:
                 counts[resource if resource in counts or len(counts) < _MOST_RESOURCES else b""] += 1
         table.resources = {resource.decode(): count for resource, count in counts.items()}
         if len(folders) <= _MOST_FOLDERS:
             table.folders = tuple(folders)
         return table
 
-    def counted_keys(self) -> Iterator[tuple[int, Folder]]:
-        """The hash and the folder of each counted key. Without `folders`, workloads are included."""
+    def followed_keys(self) -> Iterator[tuple[int, Folder]]:
+        """The hash and the folder of each key that must come back after a deletion. Without `folders`, workloads are included."""
         folders = self.folders or (Folder(start=0, resource="", namespace=""),)
         ends = [*(folder.start for folder in folders[1:]), len(self.hashes)]
         for folder, end in zip(folders, ends, strict=True):
             if folder.resource.encode() not in _WORKLOADS:
-                yield from (
-                    (self.hashes[at], folder) for at in range(folder.start, end) if self.kinds[at] == KeyKind.USER
-                )
+                kinds = LASTING if folder.resource in _ALSO_OF_USERS else (KeyKind.USER,)
+                yield from ((self.hashes[at], folder) for at in range(folder.start, end) if self.kinds[at] in kinds)
 
     def count(self, *kinds: KeyKind) -> int:
         """How many keys have one of these kinds."""

@@ -38,12 +38,12 @@ from backstay.history.breaks import Break, find_break
 from backstay.history.findings import BACKUP_UNCOMPARED
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, Memory
-from backstay.repository.lineage.catalogue import read_manifest
+from backstay.repository.lineage.catalogue import read_catalogue, read_manifest
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy, Repository
-from backstay.repository.retention.break_holds import HISTORY_BREAK
+from backstay.repository.retention.break_holds import HISTORY_BREAK, open_breaks, put_break_hold
 from backstay.runtime.clock import Clock
 
 BACKUP_NOT_REMEMBERED = declare(
@@ -235,7 +235,19 @@ class Comparer:
         left = self._state.left_by_other_host(self._cluster)
         for backup in left.read():
             self._release_if_continued(backup, first)
+            if first.is_of_same_etcd(backup) and not first.state.recoveries_since(backup.state):
+                self._hold_if_broken(backup, first)
         left.clear()
+
+    def _hold_if_broken(self, older: LastBackup, newer: LastBackup) -> None:
+        """A fall in the number of keys is left to `history.retained`, which knows the backups between the two."""
+        broken = find_break(newer.fingerprint(), older.fingerprint(), older.id, self._max_key_loss)
+        if broken is None or broken.kind.is_deletion or open_breaks(self._repository, self._cluster):
+            return
+        if points := [point for point in read_catalogue(self._repository).points if point.id == older.id]:
+            key = self._state.signing_key()
+            put_break_hold(self._repository, points, broken.kind, key, now=newer.time, entropy=self._entropy)
+            self.broken = broken
 
     def _release_if_continued(self, older: LastBackup, newer: LastBackup) -> None:
         earlier = older.fingerprint()

@@ -216,6 +216,8 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
         },
         lambda: wrapped_lines(f"{word}: {sentence}.\nIn {' and '.join(done)}, this no longer protects a backup."),
     )
+    for name in sorted(locations.keys() - {*event.places, *failures}):
+        call.reporting.note(f"{name} has no such hold; if it has missed a backup, it may still report this loss")
     for name, failure in failures.items():
         call.reporting.warn(f"{name} was not changed, so repeat the command later: {failure}", code=failure.kind.code)
     return ExitStatus.WARNINGS if failures else ExitStatus.OK
