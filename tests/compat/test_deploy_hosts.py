@@ -80,7 +80,7 @@ def test_one_command_sets_up_all_hosts_adds_a_replaced_one_and_spreads_a_change(
     shutil.rmtree(tmp_path / "cp1/var")
     shutil.rmtree(tmp_path / "cp1/etc")
     laptop.hosts = "cp1"
-    assert "only new hosts were set up" in " ".join(laptop.run(*DEPLOY, "--root-key", kit).stdout.split())
+    assert "etcd may have lost data" in " ".join(laptop.run(*DEPLOY, "--root-key", kit).stdout.split())
     assert len(list(laptop.home.glob("near/holds/*"))) == 1
 
 

@@ -100,7 +100,9 @@ def agreed_troubles(host: Host) -> set[str]:
     diagnosis = ask(host, "doctor", "--only", "backups")[1]
     assert troubles_in(diagnosis) == {code.replace("attempt-failed", "backup-failing") for code in codes}
     page = text_of(console_page(host))
-    evidence = [found["evidence"].replace("`", "") for found in verdict["findings"] if found["severity"] != "note"]
+    troubles = [found for found in verdict["findings"] if found["severity"] != "note"]
+    evidence = [found["evidence"].replace("`", "") for found in troubles if found["code"] != "history-break"]
+    assert ("were deleted" in page) == ("history-break" in codes), "a loss is told as an event, without ids"
     assert [text for text in evidence if _letters(text) not in _letters(page)] == []
     assert_rules_fire(host, codes)
     return codes

@@ -34,7 +34,13 @@ class LockedDeployment(SimulatedDeployment):
         if name != "near":
             return copy
         far = super()._repository_copy("far", self.repositories["far"], readable=False)
-        return replace(copy, retention=SHORT, lock=True, others=(far.opened,), promised=self.promise.keep)
+        return replace(
+            copy,
+            retention=SHORT,
+            settings=replace(copy.settings, lock=SHORT),
+            others=(far.opened,),
+            promised=self.promise.keep,
+        )
 
     def points(self, name: str) -> tuple[Manifest, ...]:
         return read_catalogue(self.repositories[name].repository()).require_sound().points
