@@ -104,7 +104,7 @@ def test_damage_that_shows_after_the_confirmation_leads_to_a_new_plan(host: Prot
     before = served(host.plane)
     with host.plane.client() as client:
         for number in range(12):
-            client.kv.put(b"/registry/secrets/default/%d" % number, os.urandom(1 << 20))
+            client.kv.put(b"/registry/replicasets/default/%d" % number, os.urandom(1 << 20))
     assert host.run("backup", "near") == 0, host.err
     largest = max(host.near.rglob("*"), key=lambda path: path.stat().st_size)
     largest.chmod(0o600)
