@@ -44,7 +44,7 @@ def check_readable(store: OpenedStore, files: Sequence[CompanionFile], settings:
     """Decrypt every encrypted value of `store` with the EncryptionConfigurations among `files`."""
     stored = list(_configurations(files))
     server = _api_server(files, settings)
-    own = server.text if server is not None and server.text in stored else ""
+    own = next((text for text in stored if server is None or text == server.text), "")
     prefixes = PREFIXES if server is None else tuple({server.etcd_prefix, *PREFIXES})
     found = _decrypt(store, own, prefixes)
     failed, secrets = _by_key(found), found.readable.get("secrets", 0)
