@@ -385,10 +385,15 @@ def test_the_model_produces_every_verdict_and_runs_every_statement(monkeypatch: 
         return result
 
     monkeypatch.setattr(sys.modules[__name__], "decide", noted)
+
+    def missing() -> list[str]:
+        """`decide` does not call `way_back`, which the tests of doctor cover."""
+        return [line for line in coverage.missing if not line.startswith("way_back.py:")]
+
     with StatementCoverage(backstay.verdict) as coverage:
-        for world in itertools.takewhile(lambda _: unseen or coverage.missing, everything):
+        for world in itertools.takewhile(lambda _: unseen or missing(), everything):
             list(faults_of(world))
-    assert (unseen, coverage.missing) == (set(), [])
+    assert (unseen, missing()) == (set(), [])
 
 
 def is_never_ahead(*_: object) -> bool:
