@@ -78,8 +78,11 @@ class RecentLosses:
         self, found: Iterable[Accident], chosen: Objects, present: Present, name: StateName
     ) -> tuple[LostObjects, ...]:
         """What the largest accidents before the `chosen` state have left missing. A small deletion must not hide a larger one."""
+        earlier = [accident for accident in found if accident.last.revision < chosen.revision]
+        if not earlier:
+            return ()  # `present_in` reads the keys of all namespaces
         in_chosen, seen, missing = present_in(chosen), set[bytes](), []
-        for accident in (accident for accident in found if accident.last.revision < chosen.revision):
+        for accident in earlier:
             deletions = [loss for key, loss in accident.deletions.items() if key not in seen]
             seen.update(accident.deletions)
             missing.append(
