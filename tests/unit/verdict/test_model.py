@@ -381,6 +381,7 @@ def test_the_model_produces_every_verdict_and_runs_every_statement(monkeypatch: 
     random.Random(0).shuffle(everything)
 
     def noted(state: ClusterState, request: Request = table.NO_REQUEST) -> verdicts.Verdict:
+        assert all(member.serves for member in state.members if member.serves_with_others)
         unseen.discard(type(result := table.decide(state, request)))
         return result
 
