@@ -135,7 +135,9 @@ class AsyncCaller:
                 problems[candidate] = error = grpc_errors.translate(problem, candidate, doing=method.name)
                 if not problem.is_about_member:
                     raise error from problem
-                if not problem.is_unsent and (not (method.repeatable and problem.code is StatusCode.UNAVAILABLE)):
+                if not problem.is_unsent and (
+                    not (method.may_repeat(request) and problem.code is StatusCode.UNAVAILABLE)
+                ):
                     self.pass_over(candidate)
                     raise error from problem
                 if may_reconnect and problem.is_about_connection:

@@ -56,6 +56,12 @@ class Method(Generic[Request, Response]):
             return request.linearizable
         return not self.name.startswith(("Maintenance/", "Lease/LeaseLeases"))
 
+    def may_repeat(self, request: Request) -> bool:
+        """A second grant leaves only an empty lease, which expires. With a given id, it would be refused because of the first."""
+        if isinstance(request, rpc.LeaseGrantRequest):
+            return not request.ID
+        return self.repeatable
+
     def serialize(self, request: Request) -> bytes:
         """The request's bytes."""
         return request.SerializeToString()
