@@ -116,6 +116,23 @@ def test_without_its_manifest_etcd_is_found_beside_the_other_images(path: str, t
     assert version_on(tmp_path) == "3.5.15"
 
 
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [
+        ("etc/crio/crio.conf", '[crio]\nroot = "/data/images"'),
+        ("etc/crio/crio.conf.d/10-disks.conf", '[crio]\nroot = "/data/containers"\nimagestore = "/data/images"'),
+        ("etc/containers/storage.conf", '[storage]\ngraphroot = "/data/images"'),
+        ("etc/containers/storage.conf", '[storage]\nimagestore = "/data/images"'),
+    ],
+)
+def test_the_images_of_cri_o_are_found_where_its_settings_put_them(path: str, text: str, tmp_path: Path) -> None:
+    with_manifest(tmp_path)
+    write(tmp_path / "etc/crio/crio.conf.d/20-log.conf", b"not TOML")
+    write(tmp_path / path, text.encode())
+    image_stores.cri_o(tmp_path, {OWN: [BASE, {ETCD: etcd("3.5.15")}]}, place="data/images")
+    assert version_on(tmp_path) == "3.5.15"
+
+
 def test_the_files_of_a_real_containerd_are_understood(tmp_path: Path) -> None:
     """The archive has the databases, manifests and configurations of a node of `make test-cluster`, without the layers."""
     with tarfile.open(Path(__file__).parents[1] / "data/containerd-1.6.20.tar.xz") as archive:

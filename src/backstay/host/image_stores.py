@@ -21,6 +21,7 @@ import json
 import tomllib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -30,6 +31,7 @@ from backstay.formats.bbolt.reader import open_bucket
 from backstay.formats.protowire import whole_varint
 from backstay.host.discovery import HostFiles
 from backstay.host.image_names import full_name
+from backstay.host.images import runtime_settings
 
 _CONTAINERD_ROOTS = (
     "/var/lib/containerd",
@@ -54,18 +56,28 @@ def stored_images(files: HostFiles, is_wanted: Wanted) -> list[StoredImage]:
     """The images whose full names are wanted, from all stores that this user can read. An image may appear several times."""
     docker = _setting(files, "/etc/docker/daemon.json", json.loads, "data-root") or "/var/lib/docker"
     containerd = _setting(files, "/etc/containerd/config.toml", tomllib.loads, "root")
-    containers = _setting(files, "/etc/containers/storage.conf", tomllib.loads, "storage", "graphroot")
     roots = dict.fromkeys(filter(None, (containerd, *_CONTAINERD_ROOTS, f"{docker}/containerd/daemon")))
     stores = [
         *(_of_containerd(files.path(root), is_wanted) for root in roots),
         _of_docker(files.path(docker), is_wanted),
-        _of_containers_storage(files.path(containers or "/var/lib/containers/storage"), is_wanted),
+        *(_of_containers_storage(files.path(root), is_wanted) for root in _containers_roots(files)),
     ]
     found: list[StoredImage] = []
     for store in stores:
         with contextlib.suppress(*_UNREADABLE):
             found.extend(store)
     return found
+
+
+def _containers_roots(files: HostFiles) -> list[str]:
+    """CRI-O's own settings override storage.conf, which podman still uses. An `imagestore` has the same layout as a root."""
+    roots: list[object] = []
+    for text in reversed(runtime_settings(files, "cri-o")):
+        with contextlib.suppress(*_UNREADABLE):
+            roots += map(tomllib.loads(text)["crio"].get, ("imagestore", "root"))
+    shared = partial(_setting, files, "/etc/containers/storage.conf", tomllib.loads, "storage")
+    roots += (shared("imagestore"), shared("graphroot") or "/var/lib/containers/storage")
+    return list(dict.fromkeys(str(root) for root in roots if root))
 
 
 def _setting(files: HostFiles, path: str, parse: Callable[[str], Any], *keys: str) -> str:

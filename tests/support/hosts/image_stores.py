@@ -61,8 +61,8 @@ def docker(root: Path, images: Images) -> None:
     _write(store / "image/overlay2/repositories.json", json.dumps({"Repositories": names}).encode())
 
 
-def cri_o(root: Path, images: Images) -> None:
-    store = root / "var/lib/containers/storage"
+def cri_o(root: Path, images: Images, *, place: str = "var/lib/containers/storage") -> None:
+    store = root / place
     listed, known = [], []
     for name, layers in images.items():
         parent: dict[str, str] = {}
