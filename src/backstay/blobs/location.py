@@ -10,7 +10,8 @@
 
 A location never contains secrets. Secrets and other settings come from the mapping that `open_store` gets (the command line passes
 its environment): `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`, `AWS_DEFAULT_REGION`,
-`AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, `AWS_CA_BUNDLE`; the variables that `azure` and `gcs` list; `BACKSTAY_SFTP_PASSWORD`,
+`AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, `AWS_USE_FIPS_ENDPOINT`, `AWS_USE_DUALSTACK_ENDPOINT`, `AWS_CA_BUNDLE`;
+the variables that `azure` and `gcs` list; `BACKSTAY_SFTP_PASSWORD`,
 `BACKSTAY_SFTP_KEY` (a file), `BACKSTAY_SFTP_KEY_PASSPHRASE`, `BACKSTAY_SFTP_KNOWN_HOSTS` (a file), `SSH_AUTH_SOCK`,
 `HOME`, `USER`.
 """
@@ -28,7 +29,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from backstay import errors
-from backstay.blobs.endpoint import authority_of, first_of, invalid, is_plain_http, switch
+from backstay.blobs.endpoint import authority_of, invalid, is_plain_http, switch
 from backstay.blobs.interface import BlobStore, check_name
 from backstay.https.credential_variables import tidied
 from backstay.runtime.clock import SystemClock
@@ -182,7 +183,8 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
 
         raise missing_driver("s3", "obstore", problem) from problem
     parameters = where.parameters
-    endpoint = parameters.get("endpoint") or first_of(environment, "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
+    credentials = AwsCredentials(environment, SystemClock(), region=parameters.get("region", ""))
+    endpoint = parameters.get("endpoint") or credentials.endpoint("s3")
     allow_http = is_plain_http(endpoint, parameters)
     key, secret = environment.get("AWS_ACCESS_KEY_ID", ""), environment.get("AWS_SECRET_ACCESS_KEY", "")
     if bool(key) != bool(secret):
@@ -212,7 +214,6 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
         raise invalid("`lock` must be `governance` or `compliance`")
     # AWS needs the bucket in the host name. A bucket with a dot would not match AWS' certificate.
     path_style = switch(parameters, "path-style", default=bool(endpoint) or "." in where.host)
-    credentials = AwsCredentials(environment, SystemClock(), region=parameters.get("region", ""))
     return S3BlobStore(
         S3Options(
             bucket=where.host,

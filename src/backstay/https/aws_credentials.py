@@ -12,8 +12,9 @@ import os
 import subprocess
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import cached_property
 from threading import Lock
 from urllib.parse import urlsplit
 
@@ -27,7 +28,17 @@ from backstay.telemetry.redaction import register_secret
 _log = logging.getLogger(__name__)
 _RENEW_BEFORE = timedelta(minutes=5)
 _TIMEOUT_SECONDS = 120
-_FILES = ("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE")
+_FILES = {"AWS_CONFIG_FILE": "config", "AWS_SHARED_CREDENTIALS_FILE": "credentials"}
+_DOMAINS = {
+    "cn-": "amazonaws.com.cn",
+    "eusc-": "amazonaws.eu",
+    "us-isob-": "sc2s.sgov.gov",
+    "us-isof-": "csp.hci.ic.gov",
+    "us-iso-": "c2s.ic.gov",
+    "eu-isoe-": "cloud.adc-e.uk",
+}
+"""The domains by the beginning of the region's name. All other regions use amazonaws.com."""
+_DUAL_STACK_DOMAINS = {"amazonaws.com": "api.aws", "amazonaws.com.cn": "api.amazonwebservices.com.cn"}
 
 
 class NoCredentials(Exception):
@@ -36,11 +47,12 @@ class NoCredentials(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ExpiringCredentials:
-    """Credentials and their expiry time; a permanent key has none. `region` is that of the profile, or empty."""
+    """Credentials and their expiry time; a permanent key has none. `region` and `settings` are those of the profile."""
 
     credentials: Credentials
     until: datetime | None = None
     region: str = ""
+    settings: Mapping[str, str] = field(default_factory=dict)
 
 
 class AwsCredentials:
@@ -61,14 +73,41 @@ class AwsCredentials:
 
     def region(self) -> str:
         """The given region, else that of the environment, else that of the profile."""
-        if self._region:
-            return self._region
+        return self._region or (self._profile and self._profile.region) or "us-east-1"
+
+    def endpoint(self, service: str) -> str:
+        """The address that a variable or the profile names for `service`; empty if it is at AWS."""
+        names = (f"AWS_ENDPOINT_URL_{service.upper()}", "AWS_ENDPOINT_URL")
+        if given := next(filter(None, map(self._environment.get, names)), ""):
+            return given
+        if self._profile is None or self._is_on("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"):
+            return ""
+        return next(filter(None, map(self._profile.settings.get, names)), "")
+
+    def address_at_aws(self, service: str) -> str:
+        """AWS' own address of `service`, which is `s3` or `kms`."""
+        name = f"{service}-fips" if self._is_on("AWS_USE_FIPS_ENDPOINT") else service
+        region = self.region()
+        domain = next((domain for prefix, domain in _DOMAINS.items() if region.startswith(prefix)), "amazonaws.com")
+        if not self._is_on("AWS_USE_DUALSTACK_ENDPOINT"):
+            return f"https://{name}.{region}.{domain}"
+        if service == "s3":
+            return f"https://{name}.dualstack.{region}.{domain}"
+        return f"https://{name}.{region}.{_DUAL_STACK_DOMAINS.get(domain, domain)}"
+
+    def _is_on(self, name: str) -> bool:
+        text = self._environment.get(name) or (self._profile.settings.get(name, "") if self._profile else "")
+        return text.lower() == "true"
+
+    @cached_property
+    def _profile(self) -> ExpiringCredentials | None:
+        """A profile counts only together with its credentials: the key in the environment may be for another server."""
         variables = self._variables()
-        usual = os.path.join(variables.get("HOME") or os.path.expanduser("~"), ".aws", "config")
-        if os.path.isfile(variables.get("AWS_CONFIG_FILE", usual)):
+        usual = os.path.join(variables.get("HOME") or os.path.expanduser("~"), ".aws")
+        if any(os.path.isfile(variables.get(name, os.path.join(usual, file))) for name, file in _FILES.items()):
             with suppress(NoCredentials):  # the first request reports it
-                return self.current().region or "us-east-1"
-        return "us-east-1"
+                return self.current()
+        return None
 
     def current(self) -> ExpiringCredentials:
         """Credentials that stay valid for some minutes, or at least are valid now. Raises `NoCredentials`."""
@@ -128,25 +167,5 @@ def _ask_botocore(variables: Mapping[str, str]) -> ExpiringCredentials:
         credentials=Credentials(answer["key"], answer["secret"], answer["token"]),
         until=datetime.fromisoformat(answer["until"]) if answer["until"] else None,
         region=answer["region"],
+        settings=answer["settings"],
     )
-
-
-# --- domains ---
-#
-# The domain of AWS' services in a region.
-
-
-_DOMAINS = {
-    "cn-": "amazonaws.com.cn",
-    "eusc-": "amazonaws.eu",
-    "us-isob-": "sc2s.sgov.gov",
-    "us-isof-": "csp.hci.ic.gov",
-    "us-iso-": "c2s.ic.gov",
-    "eu-isoe-": "cloud.adc-e.uk",
-}
-"""The domains by the beginning of the region's name. All other regions use amazonaws.com."""
-
-
-def domain_of(region: str) -> str:
-    """The domain behind `SERVICE.REGION.`."""
-    return next((domain for prefix, domain in _DOMAINS.items() if region.startswith(prefix)), "amazonaws.com")

@@ -14,9 +14,10 @@ _NEEDS_AWS = (
     "backstay cannot read this kind of credentials, such as those of `aws login`. Let `aws` provide them: use another profile, "
     "with `credential_process = aws configure export-credentials --profile NAME`"
 )
+_OF_ADDRESSES = ("endpoint_url", "use_fips_endpoint", "use_dualstack_endpoint", "ignore_configured_endpoint_urls")
 
 
-def find_credentials() -> dict[str, str]:
+def find_credentials() -> dict[str, object]:
     """Raises the errors of botocore."""
     if file := os.environ.pop("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", ""):  # botocore refuses a line break at its end
         os.environ["AWS_CONTAINER_AUTHORIZATION_TOKEN"] = Path(file).read_text("ascii").strip()
@@ -34,7 +35,17 @@ def find_credentials() -> dict[str, str]:
         "until": until.astimezone().isoformat() if until is not None else "",
         "region": session.get_config_variable("region") or "",
         "method": credentials.method,
+        "settings": _address_settings(session),
     }
+
+
+def _address_settings(session: botocore.session.Session) -> dict[str, str]:
+    """What the profile says about the addresses of services, by the names of the variables that would override it."""
+    profile = session.get_scoped_config()
+    settings = {f"AWS_{name.upper()}": profile[name] for name in _OF_ADDRESSES if name in profile}
+    for service, own in session.full_config.get("services", {}).get(profile.get("services"), {}).items():
+        settings[f"AWS_ENDPOINT_URL_{service.upper()}"] = own.get("endpoint_url", "")
+    return settings
 
 
 if __name__ == "__main__":

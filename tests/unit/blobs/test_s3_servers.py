@@ -8,9 +8,12 @@ import json
 import random
 import re
 from collections.abc import Callable, Mapping
+from itertools import product
 from pathlib import Path
 
 import pytest
+from botocore.endpoint_provider import EndpointProvider
+from botocore.loaders import Loader
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -20,6 +23,7 @@ from backstay import errors
 from backstay.blobs import Answer, open_store, read_all
 from backstay.blobs.capability_probe import STORE_OVERWRITES, probe
 from backstay.blobs.s3.signed_requests import bucket_address
+from backstay.blobs.s3.store import S3Options
 from backstay.errors import BackstayError, ErrorKind
 from backstay.https.aws_credentials import AwsCredentials, NoCredentials
 from backstay.runtime.clock import SystemClock
@@ -28,6 +32,7 @@ from tests.support.etcd.etcd_process import free_ports
 from tests.support.services.s3_stand_in import Refusal, S3StandIn
 
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
+LOADER = Loader()
 
 
 def refused(call: Callable[[], object]) -> BackstayError:
@@ -58,7 +63,49 @@ def always(status: int, code: str = "") -> Callable[[str, str, Mapping[str, str]
 def test_every_request_uses_the_same_address_for_a_bucket(
     endpoint: str, region: str, path_style: bool, address: str
 ) -> None:
-    assert bucket_address("bkt", endpoint, region, path_style=path_style) == address
+    options = S3Options("bkt", AwsCredentials(KEYS, SteppingClock(), region=region), endpoint=endpoint)
+    assert bucket_address("bkt", options.service, path_style=path_style) == address
+
+
+@pytest.mark.parametrize("service", ["s3", "kms"])
+@pytest.mark.parametrize(
+    ("region", "fips", "dual_stack"),
+    [*product(("us-east-2", "us-gov-west-1"), (False, True), (False, True)), ("cn-north-1", False, True)],
+)
+def test_fips_and_dual_stack_give_the_addresses_that_botocore_has(
+    service: str, region: str, fips: bool, dual_stack: bool
+) -> None:
+    variables = {"AWS_USE_FIPS_ENDPOINT": str(fips), "AWS_USE_DUALSTACK_ENDPOINT": str(dual_stack)}
+    known = EndpointProvider(LOADER.load_service_model(service, "endpoint-rule-set-1"), LOADER.load_data("partitions"))
+    expected = known.resolve_endpoint(Region=region, UseFIPS=fips, UseDualStack=dual_stack).url
+    assert AwsCredentials(KEYS | variables, SteppingClock(), region=region).address_at_aws(service) == expected
+
+
+@pytest.mark.parametrize(
+    ("variable", "text"),
+    [
+        ("AWS_CONFIG_FILE", "[profile own]\n{keys}endpoint_url = {url}\n"),
+        ("AWS_CONFIG_FILE", "[profile own]\n{keys}services = mine\n[services mine]\ns3 =\n  endpoint_url = {url}\n"),
+        ("AWS_SHARED_CREDENTIALS_FILE", "[own]\n{keys}endpoint_url = {url}\n"),
+    ],
+)
+def test_a_profile_names_its_server_unless_another_key_or_address_is_given(
+    variable: str, text: str, tmp_path: Path
+) -> None:
+    keys = "aws_access_key_id = OWN\naws_secret_access_key = own\nuse_fips_endpoint = true\n"
+    environment = {variable: str(tmp_path / "file"), "AWS_PROFILE": "own"}
+
+    def endpoint(**others: str) -> str:
+        return AwsCredentials(environment | others, SteppingClock()).endpoint("s3")
+
+    with S3StandIn() as server:
+        (tmp_path / "file").write_text(text.format(keys=keys, url=server.endpoint))
+        assert endpoint() == server.endpoint
+        open_store(server.location().partition("?")[0], environment).put("name", b"content")
+    assert "Credential=OWN/" in server.asked[0][2]["authorization"]
+    assert endpoint(AWS_ENDPOINT_URL="https://other.example") == "https://other.example"
+    assert endpoint(**KEYS) == endpoint(AWS_IGNORE_CONFIGURED_ENDPOINT_URLS="true") == ""
+    assert AwsCredentials(environment, SteppingClock()).address_at_aws("s3").startswith("https://s3-fips.")
 
 
 def test_virtual_hosts_put_the_bucket_into_the_host_and_never_the_prefix_into_its_place(

@@ -20,23 +20,16 @@ from xml.etree import ElementTree
 
 from backstay import errors
 from backstay.blobs.endpoint import invalid
-from backstay.https.aws_credentials import AwsCredentials, NoCredentials, domain_of
+from backstay.https.aws_credentials import AwsCredentials, NoCredentials
 from backstay.https.connection import HttpResponse
 from backstay.https.request import NoAnswer, exchange
 from backstay.https.signature_v4 import Scope, signed_headers
 from backstay.runtime.clock import Clock
 
 
-def service_address(endpoint: str, region: str) -> str:
-    """The address of the service, without a bucket and without a slash at its end."""
-    if endpoint:
-        return endpoint.rstrip("/")
-    return f"https://s3.{region}.{domain_of(region)}"
-
-
-def virtual_host(bucket: str, endpoint: str, region: str) -> str:
+def virtual_host(bucket: str, service: str) -> str:
     """The service's address with the bucket in its host. Raises `LOCATION_INVALID` where the host is an IP address."""
-    url = urlsplit(service_address(endpoint, region))
+    url = urlsplit(service)
     host = url.hostname or ""
     if host.startswith(f"{bucket.lower()}."):  # the user has already added the bucket
         return f"{url.scheme}://{url.netloc}{url.path}"
@@ -47,11 +40,9 @@ def virtual_host(bucket: str, endpoint: str, region: str) -> str:
     raise invalid(f"`path-style=no` needs a host name, but {host} is an IP address: remove `path-style=no`")
 
 
-def bucket_address(bucket: str, endpoint: str, region: str, *, path_style: bool) -> str:
+def bucket_address(bucket: str, service: str, *, path_style: bool) -> str:
     """The address of the bucket, without a slash at its end."""
-    if path_style:
-        return f"{service_address(endpoint, region)}/{bucket}"
-    return virtual_host(bucket, endpoint, region)
+    return f"{service}/{bucket}" if path_style else virtual_host(bucket, service)
 
 
 BUSY = (429, 503)

@@ -21,7 +21,7 @@ from backstay.blobs.interface import Answer, BlobStore, Bytes, Content, Features
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 from backstay.blobs.s3.lifecycle import read_lifecycle
 from backstay.blobs.s3.object_lock import ObjectLocks
-from backstay.blobs.s3.signed_requests import BucketRequests, bucket_address, listed, service_address, virtual_host
+from backstay.blobs.s3.signed_requests import BucketRequests, bucket_address, listed, virtual_host
 from backstay.blobs.s3.versions import read_versions
 from backstay.https.aws_credentials import AwsCredentials
 from backstay.https.self_signed import Relay, is_own_authority
@@ -110,6 +110,11 @@ class S3Options:
     encryption: str = ""  # the server-side encryption that each upload asks for
     encryption_key: str = ""
 
+    @property
+    def service(self) -> str:
+        """The address of the service, without a bucket and without a slash at its end."""
+        return self.endpoint.rstrip("/") or self.credentials.address_at_aws("s3")
+
 
 class S3BlobStore(ObjectBlobStore):
     """Objects below a prefix of one bucket."""
@@ -135,7 +140,7 @@ class S3BlobStore(ObjectBlobStore):
         )
         self._clock = SystemClock()
         self._requests = BucketRequests(
-            bucket_address(options.bucket, options.endpoint, options.region, path_style=options.path_style),
+            bucket_address(options.bucket, options.service, path_style=options.path_style),
             options.region, options.credentials, self._clock, options.authority.decode("ascii", "replace"), self.location,
         )  # fmt: skip
         self._locks = ObjectLocks(self._requests, options.lock_mode)
@@ -193,9 +198,7 @@ class S3BlobStore(ObjectBlobStore):
 def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:
     config: S3Config = {"region": options.region, "virtual_hosted_style_request": not options.path_style}
     config["disable_bulk_delete"] = True  # not every server can delete several objects with one request
-    endpoint = service_address(options.endpoint, options.region)
-    if not options.path_style:
-        endpoint = virtual_host(options.bucket, options.endpoint, options.region)
+    endpoint = options.service if options.path_style else virtual_host(options.bucket, options.service)
     if relay:
         endpoint = endpoint.replace("https://", "http://", 1)
     # Set both options. `aws_endpoint_url_s3` takes precedence, and if it is missing, obstore reads it from the environment.

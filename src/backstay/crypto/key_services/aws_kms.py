@@ -21,7 +21,7 @@ from backstay import errors
 from backstay.crypto.key_services.addresses import AWS_KMS, address_of
 from backstay.crypto.key_services.https import object_of, post, require_address
 from backstay.crypto.key_slots import SlotContext
-from backstay.https.aws_credentials import AwsCredentials, NoCredentials, domain_of
+from backstay.https.aws_credentials import AwsCredentials, NoCredentials
 from backstay.https.signature_v4 import Credentials, Scope, signed_headers
 from backstay.runtime.clock import Clock
 
@@ -50,7 +50,6 @@ class AwsKms:
         self.public = public
         self._arn, self._region = address_of(public), found[2]
         self._is_alias = found[3] == "alias"
-        self._domain = domain_of(self._region)
         self._credentials = AwsCredentials(environment, clock, region=self._region)
         self._environment, self._clock = environment, clock
         self._failure: errors.BackstayError | None = None
@@ -79,8 +78,8 @@ class AwsKms:
         if operation == "Encrypt" or not self._is_alias:
             asked["KeyId"] = self._arn
         body = json.dumps(asked).encode()
-        named = self._environment.get("AWS_ENDPOINT_URL_KMS") or self._environment.get("AWS_ENDPOINT_URL")
-        address = require_address(named or f"https://kms.{self._region}.{self._domain}", self.public)
+        named = self._credentials.endpoint("kms")
+        address = require_address(named or self._credentials.address_at_aws("kms"), self.public)
         headers = {
             "Host": urlsplit(address).netloc,
             "Content-Type": "application/x-amz-json-1.1",
