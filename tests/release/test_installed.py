@@ -55,7 +55,7 @@ def test_the_first_lines_of_the_guide_on_a_bare_debian_12(release: Release, etcd
     assert host.run("sh", "-c", f"systemd-analyze verify {units} 2>&1") == ""
     assert host.run("dpkg", "--verify", "backstay") == ""
     host.run("dpkg", "--purge", "backstay")
-    assert not (host.root / "usr/lib/backstay").exists()
+    assert not [*host.root.glob("usr/lib*/backstay")]
 
 
 def test_the_rpm_on_a_host_with_an_older_c_library(release: Release, etcd: EtcdProcess, place: Path) -> None:
@@ -66,7 +66,7 @@ def test_the_rpm_on_a_host_with_an_older_c_library(release: Release, etcd: EtcdP
     saves_verifies_and_restores(partial(host.run, "backstay"), host.root / "srv", etcd, release.version)
     subprocess.run([*rpm, "--verify", "--nodeps", "backstay"], check=True)
     subprocess.run([*rpm, "--erase", "backstay"], check=True)
-    assert not (host.root / "usr/lib/backstay").exists()
+    assert not [*host.root.glob("usr/lib*/backstay")]
 
 
 def test_the_archive_on_a_host_with_an_older_c_library_and_no_python(

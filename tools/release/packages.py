@@ -1,10 +1,14 @@
 """The .deb and the .rpm of a machine. Both install the same files, and need nothing of the host but a shell:
 
-    /usr/lib/backstay/                          the archive, with its own Python
+    /usr/libexec/backstay/                      the archive, with its own Python
+    /usr/lib/backstay/backstay                  a link, for the units that 0.6.0 has written
     /usr/bin/backstay, kubectl-backstay
     /usr/lib/systemd/system/backstay@.*         `units.py`; nothing is enabled
     /usr/share/man/, bash-completion/, ...      out of the commands' own help
     /etc/backstay/                              the place for backstay.toml
+
+SELinux gives the files below /usr/libexec the type `bin_t`. A service whose program is below /usr/lib stays in `init_t`, which may
+not connect to etcd.
 
 dpkg-deb and rpmbuild pack them. Their time is SOURCE_DATE_EPOCH.
 """
@@ -32,7 +36,7 @@ _COMPLETIONS = {
     "zsh": "usr/share/zsh/vendor-completions/_backstay",
     "fish": "usr/share/fish/vendor_completions.d/backstay.fish",
 }
-_OWN = ("etc/backstay", "usr/lib/backstay", "usr/share/doc/backstay")
+_OWN = ("etc/backstay", "usr/lib/backstay", "usr/libexec/backstay", "usr/share/doc/backstay")
 """The directories that belong to the package alone."""
 _PLUGIN = '#!/bin/sh\n# kubectl starts this for `kubectl backstay`.\nexec /usr/bin/backstay kube "$@"\n'
 _HAS_SYSTEMD = "[ ! -d /run/systemd/system ]"
@@ -91,9 +95,11 @@ _MACROS = {
 
 def make_tree(root: Path, whole: Path, epoch: int) -> None:
     """Put the installed files below the new directory `root`; `whole` is the unpacked archive."""
-    shutil.copytree(whole, root / "usr/lib/backstay", symlinks=True)
+    shutil.copytree(whole, root / "usr/libexec/backstay", symlinks=True)
+    (root / "usr/lib/backstay").mkdir(parents=True)
+    (root / "usr/lib/backstay/backstay").symlink_to("../../libexec/backstay/backstay")
     (root / "usr/bin").mkdir()
-    (root / "usr/bin/backstay").symlink_to("../lib/backstay/backstay")
+    (root / "usr/bin/backstay").symlink_to("../libexec/backstay/backstay")
     _write(root / "usr/bin/kubectl-backstay", _PLUGIN.encode()).chmod(0o755)
     for page in write_pages(root / "usr/share/man/man1"):
         _write(page.with_name(f"{page.name}.gz"), gzip.compress(page.read_bytes(), mtime=0))

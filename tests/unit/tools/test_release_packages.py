@@ -48,7 +48,8 @@ def test_a_package_names_its_version_and_has_the_same_bytes_each_time(
         "Version:", backstay.__version__, "Architecture:", "amd64",
     ]  # fmt: skip
     files = said("--contents", str(first))
-    assert "./usr/bin/backstay -> ../lib/backstay/backstay" in files
+    assert "./usr/bin/backstay -> ../libexec/backstay/backstay" in files, "SELinux labels it as a program"
+    assert "./usr/lib/backstay/backstay -> ../../libexec/backstay/backstay" in files, "older units start this"
     for name in ("lib/systemd/system/backstay@.timer", "share/man/man1/backstay-run.1.gz", "bin/kubectl-backstay"):
         assert f" ./usr/{name}\n" in files
     assert {line.split()[1] for line in files.splitlines()} == {"root/root"}
