@@ -231,6 +231,22 @@ def test_an_import_that_begins_while_another_is_at_work_stores_nothing_twice(
     assert len(times) == len(set(times)) == 4
 
 
+@pytest.mark.parametrize(("keep", "said"), [("keep_daily = 3", "about 3 of these 6 backups"), ('keep = "100y"', "")])
+def test_an_import_says_how_many_of_its_backups_retention_will_delete(
+    cli: RepositoryCli, folder: Folder, keep: str, said: str
+) -> None:
+    for _ in range(6):
+        folder.add()
+    config = cli.directory / "backstay.toml"
+    config.write_text(
+        f'[tiers.own]\nlike = "development"\n{keep}\n[repositories.near]\nlocation = "{cli.place}"\n'
+        '[clusters.etcd]\nendpoints = ["http://127.0.0.1:1"]\ntier = "own"\nrepositories = ["near"]\n'
+    )
+    for options in (("near", "--dry-run"), (cli.place,)):
+        assert cli.run("import", folder.directory, *options, "--config", config) == 0, cli.err
+        assert said in cli.err if said else "delete" not in cli.err
+
+
 def test_a_repeated_import_leaves_marked_backups_to_retention(cli: RepositoryCli, folder: Folder) -> None:
     for _ in range(4):
         folder.add()

@@ -42,6 +42,13 @@ def test_a_refused_plan_is_printed_exits_with_9_and_is_allowed_by_name(cli: Repo
     assert sorted(cli.place.rglob("*")) == before
 
 
+def test_a_length_of_time_keeps_all_backups_of_that_time(cli: RepositoryCli) -> None:
+    for others in ((), HURRIED):
+        plan = cli.json("retention", "plan", cli.place, "--keep", "30d", *others)
+        assert ["all backups of this age are kept" in each["reasons"] for each in plan["points"]] == [True] * 4
+    assert cli.run("retention", "plan", cli.place, "--keep", "30d") == 0
+
+
 def test_a_hold_is_a_reason(cli: RepositoryCli) -> None:
     going = cli.json("list", cli.place)[1]["id"]
     cli.json("hold", "add", cli.place, "--at", going, "--reason", "upgrade")

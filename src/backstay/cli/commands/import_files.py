@@ -27,11 +27,14 @@ from backstay.cli.output.times import time_cell
 from backstay.durable import scratch_directory
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
+from backstay.policy.retention.decide import decide
+from backstay.policy.retention.points import Point
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.repository.repository import Repository
 from backstay.resolve.buckets import files_at, is_address
 from backstay.resolve.repository_names import configured_cluster
+from backstay.resolve.retention_policy import configured_policy, with_entry_of
 from backstay.snapshot.opened.downloads import shown
 from backstay.text.time_zones import read_zone
 from backstay.text.values import size_text
@@ -136,6 +139,7 @@ def command(
         progress.finish()
     call.show(_plain(report), lambda: _text(report))
     _say_what_else_is_there(report, call.reporting)
+    _say_what_expires(report, options.cluster, call)
     for sentence in foreign_files(report.clusters):
         call.reporting.warn(
             f"{sentence}, but all {'would be' if call.dry_run else 'are now'} backups of `{options.cluster}`; to keep clusters "
@@ -164,6 +168,19 @@ def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:
         more = f" and {len(others) - _MOST_NAMED} more" if len(others) > _MOST_NAMED else ""
         reporting.note(
             printable(f"these files were not imported, because they are not backups: {named}{more}"), count=len(others)
+        )
+
+
+def _say_what_expires(report: ImportReport, cluster: str, call: RepositoryCall) -> None:
+    """People delete the files after an import, and expect the repository to keep them."""
+    if (configured := configured_policy(with_entry_of(call.location, call.access), cluster)) is None:
+        return
+    times = [file.time for file in report.files if file.fate is not Fate.REFUSED]
+    with_next = (Point("", number, cluster, time) for number, time in enumerate((*times, call.now())))
+    if expired := len(decide(with_next, call.now(), configured.policy).drop):
+        call.reporting.note(
+            f"the next runs will delete about {expired} of these {len(times)} backups, by {configured.policy_source}. "
+            "If you need them, keep the files, or raise `keep` there"
         )
 
 

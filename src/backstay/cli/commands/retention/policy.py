@@ -8,6 +8,7 @@ If backstay.toml has REPO, by its name or its location, the policy comes from th
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -34,6 +35,7 @@ from backstay.resolve.retention_policy import ConfiguredPolicy, configured_polic
 from backstay.text.time_zones import read_zone
 
 POLICY = "Policy"
+_LENGTH = re.compile(r"\d+ ?[a-z]+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,13 +83,15 @@ class RetentionOptions:
 
     def _policy(self, base: Policy) -> Policy:
         """`base`, with the values of the given options instead of its own. Raises `USAGE`."""
+        lengths = [spec for spec in self.keep if _LENGTH.fullmatch(spec)]
+        whole = [parse_period(length, "--keep") for length in lengths]
+        whole += [] if self.all_within is None else [parse_period(self.all_within, "--all-within")]
         try:
+            rules = tuple(rule for spec in self.keep if spec not in lengths for rule in read_rules(spec))
             return replace(
                 base,
-                rules=tuple(rule for spec in self.keep for rule in read_rules(spec)) or base.rules,
-                all_within=base.all_within
-                if self.all_within is None
-                else parse_period(self.all_within, "--all-within"),
+                rules=rules if self.keep else base.rules,
+                all_within=max(whole, default=base.all_within),
                 minimum_points=base.minimum_points if self.minimum_points is None else self.minimum_points,
                 zone=base.zone if self.zone is None else read_zone(self.zone),
             )
@@ -114,8 +118,9 @@ def policy_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
-               help="Keep one backup per interval EVERY, for the period FOR, such as 1d:30d. May be repeated. With --keep, "
-               "backstay.toml is not read. Default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
+               help="Keep one backup per interval EVERY, for the period FOR, such as 1d:30d; with 30d alone, keep all. "
+               "May be repeated. With --keep, backstay.toml is not read. "
+               "Default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
                help="Keep all backups younger than PERIOD. Default: computed from `keep` and `archive` in backstay.toml, "
                "else 7d."),
