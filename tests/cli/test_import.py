@@ -231,7 +231,7 @@ def test_an_import_that_begins_while_another_is_at_work_stores_nothing_twice(
     assert len(times) == len(set(times)) == 4
 
 
-@pytest.mark.parametrize(("keep", "said"), [("keep_daily = 3", "about 3 of these 6 backups"), ('keep = "100y"', "")])
+@pytest.mark.parametrize(("keep", "said"), [("keep_daily = 3", "about 6 of these 6 backups"), ('keep = "100y"', "")])
 def test_an_import_says_how_many_of_its_backups_retention_will_delete(
     cli: RepositoryCli, folder: Folder, keep: str, said: str
 ) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from contextlib import ExitStack
 from dataclasses import replace
-from datetime import tzinfo
+from datetime import timedelta, tzinfo
 from pathlib import Path
 
 import click
@@ -176,10 +176,11 @@ def _say_what_expires(report: ImportReport, cluster: str, call: RepositoryCall) 
     if (configured := configured_policy(with_entry_of(call.location, call.access), cluster)) is None:
         return
     times = [file.time for file in report.files if file.fate is not Fate.REFUSED]
-    with_next = (Point("", number, cluster, time) for number, time in enumerate((*times, call.now())))
-    if expired := len(decide(with_next, call.now(), configured.policy).drop):
+    week = [call.now() + timedelta(days=days) for days in range(8)]
+    points = (Point("", number, cluster, time) for number, time in enumerate((*times, *week)))
+    if expired := sum(point.sequence < len(times) for point in decide(points, week[-1], configured.policy).drop):
         call.reporting.note(
-            f"the next runs will delete about {expired} of these {len(times)} backups, by {configured.policy_source}. "
+            f"within a week, retention will delete about {expired} of these {len(times)} backups, by {configured.policy_source}. "
             "If you need them, keep the files, or raise `keep` there"
         )
 
