@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from backstay import connect
+from backstay import connect, errors
 from backstay.cli.app import run
 from backstay.cli.context import Call
 from tests.support.etcd.etcd_process import EtcdProcess
@@ -289,6 +289,31 @@ def test_a_folder_still_restores_after_the_advised_snapshot(day: Day) -> None:
     day.run("kube lost --from files -n shop", 0, 3)
     follow_advice(day, day.restore("files -n shop"))
     assert day.has_todays_work
+
+
+@pytest.fixture
+def long_after(day: Day) -> Day:
+    """Two later files lack `settings`, and no history has its deletion."""
+    day.delete(SETTINGS)
+    for name in ("second", "third"):
+        day.compact()
+        day.run(f"snapshot save files/{name}.db")
+    return day
+
+
+def test_an_object_that_only_an_older_file_of_a_folder_has_is_found_and_restored(long_after: Day) -> None:
+    report = long_after.run("kube lost --from files -n shop", 3)
+    assert report["counts"]["deleted"] == 1 and report["gap"]
+    long_after.restore("files configmap/settings -n shop", 0, 3)
+    assert long_after.server.find("configmap", "settings", "shop")
+
+
+def test_a_folder_asks_before_it_undoes_an_old_deletion_that_nobody_has_named(long_after: Day) -> None:
+    long_after.restore("files -n shop", errors.SourceUnclear.kind.exit_status)
+    assert not long_after.server.writes
+    older = re.findall(r"--at (\d+)", long_after.said)[-1]
+    long_after.restore(f"files -n shop --at {older}", 0, 3)
+    assert long_after.server.find("configmap", "settings", "shop")
 
 
 def test_a_typing_error_does_not_discard_the_secured_history(day: Day) -> None:

@@ -104,7 +104,8 @@ def test_every_reader_takes_the_same_file(cli: RepositoryCli, inherited: Path, l
     ("at", "day"), [("2024-11-02", 2), ("latest~2", 1), ("before 2024-11-06", 3), ("before 2024-11-02", 1), ("4", 2)]
 )
 def test_at_chooses_among_the_good_files(cli: RepositoryCli, inherited: Path, at: str, day: int) -> None:
-    assert day_read(cli, inherited, "--at", at) == day
+    assert day_read(cli, inherited, "--at", at) == day_read(cli, Path(f"{inherited}@{at}")) == day
+    assert cli.run("get", f"{inherited}@{at}", "day", "--at", "latest") == 2
     assert cli.run("restore", inherited, "--at", at, "--to", cli.directory / "out.db") == 0
     assert day_read(cli, cli.directory / "out.db") == day
 
@@ -165,6 +166,8 @@ def test_a_person_chooses_between_clusters_that_are_both_recent(cli: RepositoryC
     assert "snapshots of 2 clusters" in cli.err
     names = {file["other_cluster"]: file["cluster"] for file in cli.json("list", cron.folder)}
     assert [day_read(cli, cron.folder, "--cluster", names[is_other]) for is_other in (False, True)] == [4, day]
+    cli.run("drill", cron.folder, "--cluster", names[True], PATH="")
+    assert f"reading {cron.folder}/etcd-2024110{day}-020000.db" in cli.err
 
 
 def test_a_newer_file_without_its_key_is_not_passed_over(cli: RepositoryCli, cron: Cron) -> None:

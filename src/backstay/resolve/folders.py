@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from backstay import errors
 from backstay.repository.object_names import DESCRIPTION
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
@@ -33,6 +34,8 @@ def is_folder(source: str | Path) -> bool:
 
 def needs_choice(source: str | Path) -> bool:
     """Whether `source` is a folder in which a file must be chosen. A folder with only one snapshot opens like that file."""
+    if _folder_and_time(str(source)) is not None:
+        return True
     if not is_folder(source):
         return False
     from backstay.backups.folder.scan import has_one_snapshot
@@ -40,8 +43,25 @@ def needs_choice(source: str | Path) -> bool:
     return not has_one_snapshot(Path(source))
 
 
+def _folder_and_time(source: str) -> tuple[str, str] | None:
+    """The parts of `DIR@TIME`, unless a file has this very name."""
+    folder, _, at = source.rpartition("@")
+    return (folder, at) if at and not os.path.lexists(source) and is_folder(folder) else None
+
+
+def chosen_point(point: str, at: str) -> str:
+    """The backup that `SOURCE@BACKUP` or --at names; empty if neither names one. Raises `USAGE` if both do."""
+    if point and at:
+        raise errors.USAGE.error(
+            f"you named two backups: `{point}` after the @, and `{at}` with --at",
+            where="--at",
+            next_step="remove one of the two",
+        )
+    return point or at
+
+
 def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at: str = "", cluster: str = "") -> str:
-    """The path of the newest good file in `folder`, or of the one that `at` names. Reports the choice and its doubts.
+    """The path of the newest good file in `folder`, or of the one that `at` or `DIR@TIME` names. Reports the choice and its doubts.
 
     Raises the errors of `read_wanted`, `survey` and `choose`.
     """
@@ -50,7 +70,8 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
     from backstay.backups.folder.survey import Outcome, survey
     from backstay.backups.folder.timestamps import CLOCK_SKEW
 
-    now = SystemClock().now()
+    folder, point = _folder_and_time(folder) or (folder, "")
+    now, at = SystemClock().now(), chosen_point(point, at)
     wanted = read_wanted(at, now)
     needs_all = cluster or wanted.back or wanted.revision is not None
     progress = reporter.watch()
@@ -63,7 +84,7 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
         )
     finally:
         progress.finish()
-    file, own, passed_over = choose(found, folder, wanted, cluster)
+    file, own, passed_over, _ = choose(found, folder, wanted, cluster)
     when = f"{moment_text(file.time, now)} UTC" if file.is_dated else f"revision {file.revision}; no date in its name"
     which = "the newest good snapshot" + (f" for `{at}`" if wanted.span is not None else "")
     unread = sum(other.outcome is Outcome.UNREAD for other in found.files)
@@ -84,3 +105,14 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
     for sentence in (*(() if cluster else foreign_files(found.clusters)), *doubts(found, own)):
         reporter.warn(sentence)
     return str(file.path)
+
+
+def older_snapshots(folder: str, unpacking: Unpacking, reporter: Reporter, *, cluster: str = "") -> list[Path]:
+    """The good files before the one of `chosen_snapshot`, the newest first. Verifies all files, and raises the same errors."""
+    from backstay.backups.folder.choice import choose
+    from backstay.backups.folder.survey import Outcome, survey
+
+    found = survey([Path(folder)], replace(unpacking, progress=reporter.watch()), SystemClock().now())
+    if unreadable := [file for file in found.files if file.outcome is Outcome.UNREADABLE]:
+        reporter.warn(f"{counted(len(unreadable), 'file')} could not be searched, such as {unreadable[-1].path}")
+    return [file.path for file in choose(found, folder, cluster_name=cluster).older]

@@ -27,7 +27,7 @@ from backstay.resolve.buckets import explain_address, is_address, is_bucket_snap
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.default_repository import configured_repositories, is_backup_name, repository_of
-from backstay.resolve.folders import chosen_snapshot, needs_choice
+from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
 from backstay.runtime.quick_dataclass import dataclass
@@ -155,17 +155,6 @@ class Sources:
             if at in ("", "latest"):
                 warn_of_breaks(repository, access, self.cluster, reporter)
             yield looked_into
-
-
-def chosen_point(point: str, at: str) -> str:
-    """The backup that `REPO@BACKUP` or --at names; empty if neither names one. Raises `USAGE` if both do."""
-    if point and at:
-        raise errors.USAGE.error(
-            f"you named two backups: `{point}` after the @, and `{at}` with --at",
-            where="--at",
-            next_step="remove one of the two",
-        )
-    return point or at
 
 
 def refuse_point(source: str, at: str, cluster: str) -> None:

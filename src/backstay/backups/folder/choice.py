@@ -51,11 +51,12 @@ NEWEST = Wanted()
 
 
 class Choice(NamedTuple):
-    """The file to read, and the newer files that are bad, the newest first."""
+    """The file to read, the newer files that are bad, and the `older` good ones of its cluster; both the newest first."""
 
     file: SnapshotFile
     cluster: Cluster
     passed_over: tuple[SnapshotFile, ...]
+    older: tuple[SnapshotFile, ...]
 
 
 def read_wanted(text: str, now: datetime) -> Wanted:
@@ -102,7 +103,8 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
     may_be_newer = [other for other in found.files if other.time > file.time or not (other.is_dated and file.is_dated)]
     bad = [other for other in may_be_newer if wanted.fits(other) and not other.is_usable]
     _refuse_unreadable([other for other in bad if other.time > file.time], file)
-    return Choice(file, cluster, tuple(other for other in reversed(bad) if other.outcome is not Outcome.UNREAD))
+    passed_over = tuple(other for other in reversed(bad) if other.outcome is not Outcome.UNREAD)
+    return Choice(file, cluster, passed_over, tuple(reversed(fitting[: -1 - wanted.back])))
 
 
 def _is_outdated(file: SnapshotFile, earlier: Sequence[SnapshotFile]) -> bool:

@@ -38,9 +38,9 @@ from backstay.repository.points.selection import choose_point
 from backstay.resolve.breaks import warn_of
 from backstay.resolve.buckets import explain_address, local_snapshot
 from backstay.resolve.etcd_program import etcd_for_drills, unused_images
-from backstay.resolve.folders import chosen_snapshot, needs_choice
+from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository, state_of
-from backstay.resolve.sources import chosen_point, find_repository, refuse_point
+from backstay.resolve.sources import find_repository, refuse_point
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
@@ -68,6 +68,7 @@ _STORED = "the result is stored in the repository, signed by this host"
     metavar="BACKUP",
     help="Which backup of a repository or folder, such as yesterday; default: the newest.",
 )
+@click.option("--cluster", default="", metavar="NAME", help="Only backups of this cluster.")
 @click.option(
     "--members",
     type=MEMBERS,
@@ -101,6 +102,7 @@ def command(
     *,
     file: str,
     at: str,
+    cluster: str,
     members: int,
     etcd: Path | None,
     scratch: Path | None,
@@ -126,7 +128,7 @@ def command(
     try:
         if repository is not None:
             report, what, warnings = _drill_repository(
-                repository[0], chosen_point(repository[1], at), repository[2], call.reporting,
+                repository[0], chosen_point(repository[1], at), cluster, repository[2], call.reporting,
                 functools.partial(
                     drill_point, program=program, scratch=scratch or scratch_place(), user=name,
                     password=password, members=members, disk=LocalDisk(), clock=call.clock, entropy=os.urandom,
@@ -137,9 +139,9 @@ def command(
         else:
             unpacking = access.unpacking(progress, scratch, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
             if needs_choice(file):
-                file = chosen_snapshot(file, unpacking, call.reporting, at=at)
+                file = chosen_snapshot(file, unpacking, call.reporting, at=at, cluster=cluster)
             else:
-                refuse_point(file, at, "")
+                refuse_point(file, at, cluster)
             with local_snapshot(file, access, progress, scratch) as path:
                 options = DrillOptions(
                     path, program, scratch, skip_hash_check, name, password, unpacking, members, access.state_directory
@@ -161,7 +163,7 @@ def command(
 
 
 def _drill_repository(
-    location: str, point: str, access: Access, reporting: Reporting, run: Drill, progress: Progress
+    location: str, point: str, cluster: str, access: Access, reporting: Reporting, run: Drill, progress: Progress
 ) -> tuple[DrillReport, str, tuple[Finding, ...]]:
     """Verify a backup, drill it, and store the signed result. Returns also the backup in words, and its assessment.
 
@@ -178,7 +180,7 @@ def _drill_repository(
     began, begun = clock.now(), clock.monotonic()
     with opened_repository(location, access, reporting) as repository:
         catalogue = read_catalogue(repository)
-        chosen = choose_point(repository, catalogue.points, point or "latest")
+        chosen = choose_point(repository, catalogue.of_cluster(cluster), point or "latest")
         verified = verify(
             repository, catalogue, [chosen], Level.REBUILT,
             spill=scratch_place(), entropy=os.urandom, progress=progress, drill=drilled, clock=clock,

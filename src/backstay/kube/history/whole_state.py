@@ -36,6 +36,10 @@ class WholeState:
     time: datetime | None
     backup_time: datetime
     accident: str = ""
+    is_named: bool = False
+    """Whether the accident has hit an object that the user has named. Set only for files."""
+    file: str = ""
+    """In a folder: the snapshot that has this state, or that it follows."""
     earlier: EarlierChanges | None = None
     recent_source: str = ""
     """If no backup has this state: `live`, or the snapshot in which a restore has secured etcd's history."""

@@ -48,7 +48,7 @@ from backstay.repository.points.selection import LATEST, choose, choose_point
 from backstay.repository.repository import Repository
 from backstay.resolve.buckets import download_snapshot, explain_address, is_address
 from backstay.resolve.clusters import reach_and_report
-from backstay.resolve.folders import chosen_snapshot, needs_choice
+from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
 from backstay.resolve.identities import given_identities
 from backstay.resolve.point_in_time import backup_after, dated_revision, opened_objects
 from backstay.resolve.recovery.backup_setup import root_keys_in
@@ -67,7 +67,7 @@ from backstay.resolve.repositories import (
     opened_store,
 )
 from backstay.resolve.repository_names import Named, configured_cluster
-from backstay.resolve.sources import Sources, chosen_point, find_repository, refuse_point
+from backstay.resolve.sources import Sources, find_repository, refuse_point
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.snapshot.opened import Unpacking

@@ -24,7 +24,7 @@ from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, arguments,
 from backstay.kube.history.losses import Present, Scope
 from backstay.kube.history.whole_state import Gap, LostObjects, WholeState
 from backstay.kube.restore.other_losses import naming, summary
-from backstay.resolve.folders import is_folder
+from backstay.resolve.folders import is_folder, older_snapshots
 from backstay.resolve.last_whole_state import StateChoice, StateSearch, state_search
 from backstay.resolve.point_in_time import file_of_opened, is_live, names_revision
 from backstay.resolve.recent_history import RecentHistory, modification_time, sources_of_cluster
@@ -69,7 +69,7 @@ class StateFinder:
         if not self.has_choice or self._is_folder:
             return self.as_typed()
         with self._history(None) as history, self._search(history) as search:
-            return self._use(search.newest(), self._source)
+            return self._use(search.newest())
 
     def for_copy(self, present: Present) -> ChosenState:
         """As `newest`. People look at a copy before they restore, so etcd's history is secured for that restore."""
@@ -80,19 +80,19 @@ class StateFinder:
             if self._is_folder:
                 with self.kube.open(self._source, self._call.reporting) as objects:
                     file = file_of_opened(objects)
-                state, backup = WholeState(at="", time=None, backup_time=_saved_time(file)), str(file)
+                state = WholeState(at="", time=None, backup_time=_saved_time(file), file=str(file))
             else:
                 with self._search(history) as search:
-                    state, backup = search.newest(), self._source
+                    state = search.newest()
         gap = Gap(since=state.time or state.backup_time, why="a copy reads only the backups")
-        return self._use(replace(state, gap=gap), backup)
+        return self._use(replace(state, gap=gap))
 
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
         """The state before the last accident in `scope`, for a command that only reads."""
         with self._history(present) as history:
-            choice, backup = self._choose(history, scope, present)
+            choice = self._choose(history, scope, present)
         _warn_of_other_states(choice, self._call.reporting)
-        return self._use(choice.likely, backup)
+        return self._use(choice.likely)
 
     def for_restore(self, scope: Scope, present: Present) -> ChosenState:
         """The state before the last accident in `scope`, unless the user has named one. Raises `SourceUnclear`."""
@@ -100,9 +100,9 @@ class StateFinder:
             self._secure_named_state(present)
             return self.as_typed()
         with self._secured_history(present) as history:
-            choice, backup = self._choose(history, scope, present)
+            choice = self._choose(history, scope, present)
             history.tidy(_recent_sources(choice))
-        return self._use(_ask_for_state(choice, self._call), backup)
+        return self._use(_ask_for_state(choice, self._call))
 
     def _secure_named_state(self, present: Present) -> None:
         """`kube lost` and dry runs print the names of states that only the running etcd has."""
@@ -136,20 +136,39 @@ class StateFinder:
         kube = self.kube
         return state_search(kube.sources, self._source, kube.settings(), self._call.reporting, history, kube.store_keys)
 
-    def _choose(self, history: RecentHistory, scope: Scope, present: Present) -> tuple[StateChoice, str]:
-        """The possible states, and the repository or the file that they follow."""
-        backup, reporting = self._source, self._call.reporting
+    def _choose(self, history: RecentHistory, scope: Scope, present: Present) -> StateChoice:
         if self._is_folder:
-            with self.kube.open(backup, reporting) as objects, reporting.waiting(_SEARCHING):
-                file = file_of_opened(objects)
-                state = state_after_file(objects, _saved_time(file), history, scope, present)
-            choice, backup = StateChoice(likely=state), str(file)
+            choice = self._choose_file(history, scope, present)
         else:
-            with self._search(history) as search, reporting.waiting(_SEARCHING):
+            with self._search(history) as search, self._call.reporting.waiting(_SEARCHING):
                 choice = search.choose(scope, present)
         if LIVE in _recent_sources(choice):
             self._warn_of_expiry()
-        return choice, backup
+        return choice
+
+    def _choose_file(self, history: RecentHistory, scope: Scope, present: Present) -> StateChoice:
+        """The newest file of the folder that has something lost. An older deletion that nobody has named may be deliberate."""
+        sources, reporting = self.kube.sources, self._call.reporting
+
+        def state_of(kube: KubeSettings, source: str) -> tuple[WholeState, str]:
+            with kube.open(source, reporting) as objects, reporting.waiting(_SEARCHING):
+                file = file_of_opened(objects)
+                state = state_after_file(objects, _saved_time(file), history, scope, present)
+                return replace(state, file=str(file)), str(objects.revision)
+
+        newest, newest_revision = state_of(self.kube, self._source)
+        if newest.accident or newest.passed_over:
+            return StateChoice(likely=newest)
+        of_files, until = replace(self.kube, sources=replace(sources, cluster="")), newest.backup_time
+        for file in older_snapshots(self._source, sources.access.unpacking(), reporting, cluster=sources.cluster):
+            state, revision = state_of(of_files, str(file))
+            if state.accident:
+                gap = state.gap and replace(state.gap, until=until, why="no backup has them")
+                state = replace(state, at=state.at or revision, gap=gap)
+                both = (replace(newest, at=newest_revision), state)
+                return StateChoice(likely=state, alternatives=() if state.is_named else both)
+            until = state.backup_time
+        return StateChoice(likely=newest)
 
     def _warn_of_expiry(self) -> None:
         if self._is_folder:
@@ -164,8 +183,8 @@ class StateFinder:
             )
         )
 
-    def _use(self, state: WholeState, backup: str) -> ChosenState:
-        reporting, now = self._call.reporting, self._call.now()
+    def _use(self, state: WholeState) -> ChosenState:
+        reporting, now, backup = self._call.reporting, self._call.now(), state.file or self._source
         source, sources = backup, replace(self.kube.sources, at=state.at)
         if self._is_folder:
             source, sources = state.recent_source or backup, replace(sources, cluster="")
