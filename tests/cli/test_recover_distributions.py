@@ -543,6 +543,30 @@ def test_microk8s_is_told_that_it_has_dqlite(
     assert "microk8s dbctl backup" in said
 
 
+@pytest.mark.parametrize("words", [("snapshot", "save", "backup.db"), ("doctor",)])
+@pytest.mark.parametrize(
+    "label", [{"io.x-k8s.kind.role": "control-plane"}, {"created_by.minikube.sigs.k8s.io": "true"}]
+)
+def test_a_laptop_is_told_in_which_container_its_etcd_runs(
+    words: tuple[str, ...],
+    label: dict[str, str],
+    refusing: str,
+    tmp_path: Path,
+    capsys: Capture,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("backstay.resolve.clusters.DEFAULT_ENDPOINT", refusing)
+    for name, labels, runs in (("ended", label, False), ("idle", {}, True), ("node", label, True)):
+        file = tmp_path / "var/lib/docker/containers" / name / "config.v2.json"
+        file.parent.mkdir(parents=True)
+        file.write_text(json.dumps({"Name": f"/{name}", "State": {"Running": runs}, "Config": {"Labels": labels}}))
+    assert run(words, {"BACKSTAY_HOST_ROOT": str(tmp_path), "HOME": str(tmp_path)}) != 0
+    said = " ".join("".join(capsys.readouterr()).split())
+    assert "inside the container node," in said
+    assert "#kind-and-minikube" in said
+
+
 @pytest.mark.parametrize("name", ["k3s", "k0s"])
 def test_a_host_that_backstay_cannot_stop_and_start_refuses_to_apply(
     name: str, tmp_path: Path, snapshot: Path, capsys: Capture

@@ -211,14 +211,14 @@ def _use_default_endpoint(
 
 
 def _without_etcd(discovery: Discovery) -> tuple[str, str]:
-    """Why the k3s, RKE2 or MicroK8s of this host has no etcd, and the next step; both are empty on other hosts."""
-    from backstay.host.discovery import microk8s
+    """Why this host has Kubernetes but no etcd, and the next step; both are empty on other hosts."""
+    from backstay.host.discovery import docker, microk8s
 
     if discovery.has_dqlite:
         return microk8s.WHY, microk8s.NEXT_STEP
     server = discovery.server
     if server is None:
-        return "", ""
+        return docker.hint_about_node(discovery.cluster_node) if discovery.cluster_node else ("", "")
     restart = suggest(ROUTINE, "sudo systemctl restart {}", server.unit)
     if server.has_etcd:
         log = suggest(READ_ONLY, "journalctl -u {}", server.unit)

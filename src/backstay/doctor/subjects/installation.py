@@ -12,7 +12,7 @@ from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown, known
-from backstay.host.discovery import InstallationKind, microk8s
+from backstay.host.discovery import InstallationKind, docker, microk8s
 from backstay.text.values import hex_id
 
 CHECK_NOT_RUN = declare(
@@ -160,6 +160,9 @@ def _why_no_etcd(facts: Facts) -> Iterator[Finding]:
         )
     elif found.has_dqlite and facts.live is None:
         yield NO_INSTALLATION.at("MicroK8s", microk8s.WHY, remedy=microk8s.NEXT_STEP)
+    elif found.cluster_node and facts.live is None:
+        why, next_step = docker.hint_about_node(found.cluster_node)
+        yield NO_INSTALLATION.at("this host", why, remedy=next_step)
     elif found.chosen is None and facts.live is None:
         yield NO_INSTALLATION.at(
             "this host", "no manifest, unit or data of etcd was found, and nothing answers on port 2379"

@@ -28,12 +28,36 @@ _DAEMONS = {
 }
 """The settings and the usual directory of docker from a package, and of the snap."""
 _OF_SWARM = "com.docker.swarm.task.id"
+_OF_CLUSTER_NODES = {"io.x-k8s.kind.role": "control-plane", "created_by.minikube.sigs.k8s.io": "true"}
+"""The labels of kind and of minikube."""
 
 
 def containers_of_etcd(files: HostFiles) -> list[str]:
     """The settings files of the containers that run etcd."""
-    paths = [f"{container_dir}/{_SETTINGS}" for container_dir in files.names(f"{_data_root(files)}/containers")]
-    return [path for path in paths if _runs_etcd(files, path)]
+    return [path for path in _settings_files(files) if _runs_etcd(files, path)]
+
+
+def cluster_node(files: HostFiles) -> str:
+    """The name of a running container that is a whole control-plane node; empty if there is none."""
+    names = []
+    for settings in (_read_if_present(files, path) for path in _settings_files(files)):
+        labels = mapping_of(mapping_of(settings.get("Config")).get("Labels"))
+        is_node = any(labels.get(name) == value for name, value in _OF_CLUSTER_NODES.items())
+        if is_node and mapping_of(settings.get("State")).get("Running"):
+            names.append(str(settings.get("Name", "")).lstrip("/"))
+    return min(names, default="")  # minikube's workers have the name of its control plane, and a suffix
+
+
+def hint_about_node(name: str) -> tuple[str, str]:
+    """Why a host with this `cluster_node` has no etcd, and the next step."""
+    return (
+        f"etcd runs inside the container {name}, which is a node of kind or minikube",
+        "copy backstay's .tar.gz into that container, and run it there: see docs/guide/distributions.md#kind-and-minikube",
+    )
+
+
+def _settings_files(files: HostFiles) -> list[str]:
+    return [f"{container_dir}/{_SETTINGS}" for container_dir in files.names(f"{_data_root(files)}/containers")]
 
 
 def find_container(files: HostFiles, name: str) -> Installation | None:

@@ -224,6 +224,8 @@ class EtcdHost:
     manifests: Path = Path("/etc/kubernetes/manifests")
     k0s: K0sController | None = None
     has_dqlite: bool = False
+    cluster_node: str = ""
+    """On a host without an etcd: a container that is a control-plane node."""
     is_selected: bool = False
 
     def others_than(self, etcd: Installation) -> tuple[Installation, ...]:

@@ -105,6 +105,7 @@ def discover(
         manifests=files.path(kubelet.manifests_path(files)),
         k0s=controller if chosen is None or k0s_snap.is_of_k0s(chosen) else None,
         has_dqlite=has_dqlite,
+        cluster_node=docker.cluster_node(files) if chosen is None else "",
         is_selected=bool(selected),
     )
 

@@ -235,6 +235,7 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
     raise LearnerRemoved(
         f"{plan.cluster_name} was removed from the cluster while this host was joining",
         where=plan.url,
+        why="a person or a controller has removed it. If you use Cluster API, first set `spec.paused` of the Cluster",
         next_step=advice(
             "do not use `--resume`, which would wait forever; join again: `sudo backstay recover --stand-by`, then "
             "`sudo backstay recover --join {} --founder {}`",
