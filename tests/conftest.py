@@ -15,8 +15,9 @@ from typing import Any
 import hypothesis
 import pytest
 
+from backstay.cli.commands.kube import restore as kube_restore
 from backstay.crypto import key_slots
-from backstay.resolve import etcd_program
+from backstay.resolve import etcd_program, recent_history
 from backstay.runtime import native
 from backstay.telemetry import redaction
 from tests.support.commands import suggestion_check
@@ -37,7 +38,7 @@ KEPT_SETTINGS = (
     "BACKSTAY_BITNAMI",
     "BACKSTAY_MILVUS_ETCD",
 )
-FOREIGN_SETTINGS = ("BACKSTAY_", "ETCD_", "ETCDCTL_", "ETCDUTL_")
+FOREIGN_SETTINGS = ("BACKSTAY_", "ETCD_", "ETCDCTL_", "ETCDUTL_", "SUDO_", "JOURNAL_STREAM")
 
 LAST_WORDS_SECONDS = 60.0
 
@@ -64,8 +65,9 @@ def pytest_configure(config: pytest.Config) -> None:
     # No test asks this machine, or what it runs on, for a role at AWS: neither in this process nor in its children.
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     os.environ["AWS_CONFIG_FILE"] = os.environ["AWS_SHARED_CREDENTIALS_FILE"] = os.devnull
-    # No drill in this process takes an etcd from this machine's images, or from the processes of another test.
-    etcd_program.host_root = lambda environment: Path(environment.get("BACKSTAY_HOST_ROOT") or "/nonexistent")  # type: ignore[attr-defined]
+    # Unasked, no command in this process takes an etcd or a kubeconfig from this machine, or from the processes of another test.
+    for module in (etcd_program, recent_history, kube_restore):
+        module.host_root = lambda environment: Path(environment.get("BACKSTAY_HOST_ROOT") or "/nonexistent")  # type: ignore[attr-defined]
     if (
         signal.getsignal(signal.SIGINT) is signal.SIG_IGN
     ):  # a shell's background job, and then all that the tests interrupt

@@ -132,3 +132,50 @@ def test_the_commands_that_repeat_config_and_state_dir_are_those_that_take_them(
 def test_the_check_of_all_tests_finds_a_bad_suggestion(text: str, typed: str, fault: str) -> None:
     (found,) = faults_in(text, Origin(tuple(typed.split()), is_child=True))
     assert fault in found
+
+
+@pytest.mark.parametrize(
+    ("variables", "start"),
+    [
+        ({}, "backstay"),
+        ({"SUDO_USER": "op", "SUDO_COMMAND": "/usr/bin/backstay status", "LOGNAME": "root"}, "sudo backstay"),
+        ({"SUDO_USER": "op", "SUDO_COMMAND": "/bin/bash"}, "backstay"),
+        ({"SUDO_USER": "op", "SUDO_COMMAND": "/usr/bin/su -"}, "backstay"),
+    ],
+)
+def test_a_command_begins_with_sudo_if_the_typed_one_did(host: Host, variables: dict[str, str], start: str) -> None:
+    with Etcd() as etcd:
+        host.configure(etcd.endpoint)
+    host.environment |= variables
+    assert f"run `{start} run --now --cluster shop --config" in host.says("status")
+
+
+def test_under_sudo_a_variable_becomes_an_option(host: Host, capsys: pytest.CaptureFixture[str]) -> None:
+    with Etcd() as etcd:
+        host.configure(etcd.endpoint)
+    variables = {"SUDO_USER": "op", "BACKSTAY_CONFIG": host.options[1], "BACKSTAY_STATE_DIR": host.options[3]}
+    run(["status"], {**host.environment, **variables})
+    assert f"`sudo backstay run --now --cluster shop {shlex.join(host.options)}`" in capsys.readouterr().out
+
+
+def test_the_commands_of_an_alert_work_in_another_directory(host: Host) -> None:
+    got: list[dict[str, str]] = []
+    with web_hook(got) as hook:
+        with Etcd() as etcd:
+            words = ("config", "init", "--to", "backups", "--endpoints", etcd.endpoint, "--alert", hook)
+            assert run(words, host.environment) == 0
+        assert run(["run", "--now"], {**host.environment, "SUDO_USER": "op"}) != 0
+    text = got[-1]["text"]
+    assert f"sudo backstay status --cluster etcd --config {host.directory}/backstay.toml" in text
+
+
+def test_the_set_up_and_status_say_if_nobody_would_be_told(host: Host, capsys: pytest.CaptureFixture[str]) -> None:
+    with Etcd() as etcd:
+        host.configure(etcd.endpoint)
+        assert "nobody is told if backups fail" in capsys.readouterr().out
+        host.says("run", "--now")
+    assert "nobody is told if backups fail" in host.says("status")
+    assert host.status == 0
+    file = Path(host.options[1])
+    file.write_text(f'alert = "/bin/true"\n{file.read_text()}')
+    assert "nobody is told" not in host.says("status")

@@ -72,7 +72,11 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             back = html.unescape(re.sub(r"<[^>]*>", "", page.partition('class="command">')[2].partition("</code>")[0]))
             for line in (*TO_TRY, back):
                 subprocess.run(
-                    command_of(line), cwd=directory, env={"HOME": directory}, capture_output=True, check=True
+                    command_of(line.removeprefix("sudo ")),
+                    cwd=directory,
+                    env={"HOME": directory},
+                    capture_output=True,
+                    check=True,
                 )
         finally:
             demo.send_signal(signal.SIGTERM)

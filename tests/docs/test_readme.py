@@ -16,8 +16,10 @@ from backstay import errors
 from backstay.blobs.interface import Content
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
+from backstay.cli.commands.config import init as config_init
 from backstay.cli.commands.console import command as console_command
 from backstay.cli.overview import STEPS
+from backstay.config import search_path
 from backstay.console.site import Site
 from backstay.repository.points import selection
 from backstay.runtime.clock import SystemClock
@@ -39,6 +41,24 @@ SET_UP = ("config init", "deploy systemd")
 PAGES = ("", "/backup", "/objects", "/objects?q=web", "/object/pods/shop/web-1", "/keys", "/size")
 
 
+@pytest.fixture(autouse=True)
+def _system_configuration(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (search_path, config_init):
+        monkeypatch.setattr(module, "SYSTEM", tmp_path / "host/etc/backstay/backstay.toml")
+
+
+def as_root(root: Path) -> dict[str, str]:
+    return {"BACKSTAY_HOST_ROOT": str(root), "PATH": os.environ["PATH"]}
+
+
+def arguments(line: str, root: Path) -> list[str]:
+    """A program takes the place of the mail address."""
+    receiver = root / "tell"
+    receiver.write_text(f"#!/bin/sh\n/bin/cat >>{root}/alerts\n")
+    receiver.chmod(0o755)
+    return [str(receiver) if word.endswith("@example.com") else word for word in Call(line, ()).arguments(root)]
+
+
 def test_the_steps_are_those_of_the_help_and_the_demo_is_on_the_first_screen() -> None:
     assert re.findall(r"^# \d\. ([\w ]+)", BLOCK, re.MULTILINE) == list(STEPS)
     paths = [example.path for examples in STEPS.values() for example in examples if example.path != "demo"]
@@ -53,7 +73,7 @@ def test_the_steps_work_as_typed(
 ) -> None:
     root, tomorrow = tmp_path / "host", SetClock()
     with scene("first-hour", root):
-        environment = {"BACKSTAY_HOST_ROOT": str(root), "PATH": os.environ["PATH"]}
+        environment = as_root(root)
         for line in COMMANDS:
             if line.removeprefix("sudo backstay ").startswith(ELSEWHERE):
                 continue
@@ -63,8 +83,9 @@ def test_the_steps_work_as_typed(
                 (backup,) = json.loads(capsys.readouterr().out)
                 tomorrow.time = datetime.fromisoformat(backup["time"]) + timedelta(days=1)
                 monkeypatch.setattr(selection, "SystemClock", lambda: tomorrow)
-            assert run(Call(line, ()).arguments(root), environment) == 0, f"{line}\n{capsys.readouterr()}"
-    assert (root / "srv/yesterday.db").is_file()
+            assert run(arguments(line, root), environment) == 0, f"{line}\n{capsys.readouterr()}"
+    assert sorted(file.name for file in (root / "srv").glob("[!.]*")) == ["backup.db", "yesterday.db"], "no key is here"
+    assert "This is a test" in (root / "alerts").read_text()
 
 
 class Host:
@@ -72,7 +93,7 @@ class Host:
 
     def __init__(self, root: Path, capsys: pytest.CaptureFixture[str], patch: pytest.MonkeyPatch) -> None:
         self._root, self._capsys, self.days = root, capsys, timedelta(0)
-        self.environment = {"BACKSTAY_HOST_ROOT": str(root), "PATH": os.environ["PATH"]}
+        self.environment = as_root(root)
         put = LocalStore.put
 
         def put_today(store: LocalStore, name: str, content: Content, *, create_only: bool = True) -> int:
@@ -87,7 +108,7 @@ class Host:
         """Run the README's line that begins with `command`, or else `command` itself. Its output is in `said`."""
         line = next((line for line in COMMANDS if line.startswith(f"sudo backstay {command}")), f"backstay {command}")
         with mock.patch("sys.stdin", io.StringIO(answer)):
-            status = run([*Call(line, ()).arguments(self._root), *more], self.environment)
+            status = run([*arguments(line, self._root), *more], self.environment)
         self.said = "".join(self._capsys.readouterr())
         return status
 
@@ -110,7 +131,7 @@ def test_on_day_30_only_the_step_that_reads_an_older_backup_asks_for_the_key(
         host = Host(root, capsys, monkeypatch)
         assert [host.type(command) for command in SET_UP] == [0, 0], host.said
         safe.mkdir()
-        for secret in [*Path().glob("*.key"), *Path().glob("recovery-*")]:
+        for secret in [*root.glob("etc/backstay/*.key"), *root.glob("etc/backstay/recovery-*")]:
             secret.rename(safe / secret.name)
         with monkeypatch.context() as nights:
             nights.setitem(host.environment, "PATH", "")  # without etcd, the nightly test restores only to a file

@@ -3,25 +3,48 @@
 from __future__ import annotations
 
 import os
+import re
+import sys
 from contextlib import AbstractContextManager
 from typing import Any
 
 import click
 
+from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import TYPED
 from backstay.errors.known_values import Shell, Subjects, known, typed_in
-from backstay.runtime.sudo_path import programs_hidden_from_sudo
+from backstay.runtime.sudo_path import SUDO_PATH, programs_hidden_from_sudo
 
 _READ = ("source", "file", "damaged")
 """The parameters that name a snapshot or a data directory. A command reads the first of them that it has."""
+_INTERACTIVE = re.compile(r"\S*/(\w*sh|su)( -\S*| \w+)*")
+"""SUDO_COMMAND in the shell of `sudo -i` or `sudo su -`, where the person already is that user."""
 
 
 def keeping_options(ctx: click.Context) -> AbstractContextManager[None]:
-    """In this block, suggested commands repeat --config and --state-dir. A variable needs no repetition: the shell still has it."""
+    """In this block, suggested commands run as this one does."""
     is_check = ctx.command_path.endswith(" config check")  # it also takes the configuration as an argument
     config = _typed(ctx.params, "config") or (_typed(ctx.params, "file") if is_check else "")
-    state = _typed(ctx.params, "state_dir")
-    return typed_in(Shell(config=config, state_directory=state, hidden_from_sudo=programs_hidden_from_sudo()))
+    return typed_in(caller_shell(ctx, config, _typed(ctx.params, "state_dir")))
+
+
+def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell:
+    """The shell in which the running command was typed. It still has its variables, unless sudo stands between."""
+    environment = (ctx.find_object(Invocation) or Invocation()).environment
+    shell = Shell(config=config, state_directory=state_directory, hidden_from_sudo=programs_hidden_from_sudo())
+    if "SUDO_USER" not in environment or _INTERACTIVE.fullmatch(environment.get("SUDO_COMMAND", "")):
+        is_service = os.geteuid() == 0 and "JOURNAL_STREAM" in environment
+        return shell._replace(user="root") if is_service else shell
+
+    import shutil
+
+    is_elsewhere = os.path.basename(sys.argv[0]) == "backstay" and not shutil.which("backstay", path=SUDO_PATH)
+    return shell._replace(
+        program=os.path.abspath(sys.argv[0]) if is_elsewhere else shell.program,
+        user=environment.get("LOGNAME", "root") if os.geteuid() else "root",
+        config=config or environment.get("BACKSTAY_CONFIG", ""),
+        state_directory=state_directory or environment.get("BACKSTAY_STATE_DIR", ""),
+    )
 
 
 def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:

@@ -18,7 +18,7 @@ from click.shell_completion import CompletionItem
 
 from backstay import errors
 from backstay.cli import help_page
-from backstay.cli.advice_context import keeping_options, naming_subjects
+from backstay.cli.advice_context import caller_shell, keeping_options, naming_subjects
 from backstay.cli.arguments import check_new_paths, check_words, overridden, with_home
 from backstay.cli.command_table import ALONE, WRITES, CommandRow, Section
 from backstay.cli.early_options import readings, split_line
@@ -37,7 +37,7 @@ from backstay.cli.invocation import Invocation
 from backstay.cli.options import option_groups
 from backstay.cli.options.option_groups import CommandBody
 from backstay.cli.output.reporter import LogFormat, Reporting
-from backstay.errors.known_values import Shell, typed_in
+from backstay.errors.known_values import typed_in
 
 CONTEXT_SETTINGS: Mapping[str, Any] = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 HELP = "help"
@@ -113,9 +113,8 @@ class Command(click.Command):
         ):
             return words
         argument = next((each for each in self.params if isinstance(each, CompletedArgument)), None)
-        with typed_in(
-            Shell(config=value_of("--config", words) or "", state_directory=value_of("--state-dir", words) or "")
-        ):
+        config, state = (value_of(option, words) or "" for option in ("--config", "--state-dir"))
+        with typed_in(caller_shell(ctx, config, state)):
             return words if argument is None else argument.complete(ctx, words)
 
     def invoke(self, ctx: click.Context) -> Any:

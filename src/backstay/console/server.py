@@ -29,6 +29,7 @@ from backstay.console.site import Dataset, Site
 from backstay.console.source_cache import StateCache
 from backstay.console.templates import filled, static
 from backstay.console.urls import without
+from backstay.errors.known_values import typed_in
 from backstay.server.calls.contract import Conn
 from backstay.server.http.connection import HttpConnection, Serve
 from backstay.server.http.messages import Exchange, Headers, Request, Response
@@ -151,7 +152,8 @@ class Console:
         elif isinstance(answer, Redirect):
             exchange.respond(_safe(Response(HTTPStatus.SEE_OTHER, (("Location", answer.target),), b"")))
         else:
-            exchange.respond(_page(answer))
+            with typed_in(self._site.shell):
+                exchange.respond(_page(answer))
 
     async def _answer(self, request: Request) -> Answer:
         """The requested page. If it is not ready after `PATIENCE_SECONDS`, a page that repeats the request."""
@@ -159,7 +161,7 @@ class Console:
         future, timeout = self._waiting.pop(target, None), _AGAIN_SECONDS
         if future is None:
             timeout = PATIENCE_SECONDS
-            work = functools.partial(answer_to, self._site, self._cache, request)
+            work = functools.partial(self._answer_to, request)
             future = asyncio.get_running_loop().run_in_executor(self._workers, work)
         is_download = "as" in request.query  # a program would take the short page for the data
         done, _ = await asyncio.wait((future,), timeout=None if is_download else timeout)
@@ -169,6 +171,10 @@ class Console:
             self._waiting.pop(next(iter(self._waiting))).cancel()
         self._waiting[target] = future
         return Page("waiting.html", {"target": target}, HTTPStatus.ACCEPTED)
+
+    def _answer_to(self, request: Request) -> Answer:
+        with typed_in(self._site.shell):
+            return answer_to(self._site, self._cache, request)
 
     async def _run(self, exchange: Exchange, output: Output) -> None:
         """Send what a command prints. The command runs in its own process, so it prints the same as in a terminal."""

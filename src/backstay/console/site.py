@@ -28,6 +28,7 @@ from backstay.repository.repository import Repository
 from backstay.resolve.buckets import is_address
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import resolve
+from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
 from backstay.resolve.recovery.login import configured_connection
@@ -112,6 +113,8 @@ class Site:
         """The running etcd of the connection options, for comparisons. It has no pages, and is opened only on request."""
         self.show_secrets = show_secrets
         self.clock = clock or SystemClock()
+        self.shell = other_terminal(sources.access)
+        """Where people paste the commands of the pages."""
         self._status = status
         self._statuses: dict[str, tuple[float, ClusterStatus | None]] = {}
         self._sources, self._settings, self._keys = replace(sources, in_part=True), settings, keys

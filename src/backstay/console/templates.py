@@ -13,6 +13,7 @@ from markupsafe import Markup
 from backstay.console import text_format
 from backstay.console.charts import percent
 from backstay.console.urls import address
+from backstay.errors.known_values import current_shell
 from backstay.errors.suggest import Command, quoted
 from backstay.text.values import size_text
 
@@ -36,7 +37,7 @@ def compile_templates() -> None:
 
 def command_text(words: Sequence[str]) -> str:
     """A command as people paste it into a shell."""
-    return " ".join(["backstay", *(word if isinstance(word, Command) else quoted(word) for word in words)])
+    return " ".join(word if isinstance(word, Command) else quoted(word) for word in (*current_shell().launcher, *words))
 
 
 def _style() -> Markup:

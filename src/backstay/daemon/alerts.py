@@ -44,7 +44,9 @@ from backstay.backups.archive.status_files import present_problems
 from backstay.config.model import Configuration
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
+from backstay.errors.known_values import typed_in
 from backstay.repository.notes.turns import Heartbeat
+from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import unexpected
@@ -152,6 +154,7 @@ class Alerts:
         self._copies = tuple(configuration.clusters[cluster].places) if cluster in configuration.clusters else ()
         self._cluster = cluster
         self._environment = access.environment
+        self._shell = other_terminal(access)
         self._reporter = reporter
         self._of_errors = MAINTENANCE if access.is_given else BACKUPS
         self._is_expecting = False
@@ -252,9 +255,10 @@ class Alerts:
                     alarm.note(trouble, now)
                 continue
             try:
-                was_due |= alarm.tell(
-                    trouble, now, self._environment, is_alone=self._is_alone(), sent_elsewhere=self.sent_elsewhere
-                )
+                with typed_in(self._shell):
+                    was_due |= alarm.tell(
+                        trouble, now, self._environment, is_alone=self._is_alone(), sent_elsewhere=self.sent_elsewhere
+                    )
             except errors.BackstayError as problem:
                 self._warn(receiver, problem)
                 was_due = True

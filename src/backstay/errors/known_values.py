@@ -43,6 +43,8 @@ class Shell(NamedTuple):
 
     program: str = "backstay"
     uses_sudo: bool = True
+    user: str = ""
+    """The user who must run backstay, if that is not the person who types: each command of backstay then begins with sudo."""
     config: str = ""
     state_directory: str = ""
     statefulset: str = ""
@@ -55,6 +57,13 @@ class Shell(NamedTuple):
     def path_of(self, program: str) -> str:
         """The name under which sudo finds `program`."""
         return f"/usr/local/bin/{program}" if program in self.hidden_from_sudo else program
+
+    @property
+    def launcher(self) -> tuple[str, ...]:
+        """The words that start backstay as `user`."""
+        if not (self.user and self.uses_sudo):
+            return (self.program,)
+        return ("sudo", *(() if self.user == "root" else ("-u", self.user)), self.path_of(self.program))
 
 
 _subjects: ContextVar[tuple[Subjects, ...]] = ContextVar("subjects", default=())

@@ -18,6 +18,8 @@ replaces the others. A sentence with commands between backticks is a template to
 
     advice("the backup is damaged: run `backstay repair REPO`")
 
+A template has `sudo` if the command always needs root. Under sudo, the other commands of backstay get it too.
+
 Only templates are parsed, never a finished text. A `Command` keeps its parts, and is written anew for ssh or for another shell.
 """
 
@@ -131,7 +133,10 @@ class _Call(NamedTuple):
 
     def written(self, shell: Shell) -> str:
         rest = _written(self.rest, shell)
-        line = f"{quoted(shell.program)} {self.name}"
+        is_suggested = bool(rest) or self.name in _COMPLETE_ALONE
+        is_local = not (shell.statefulset or self.options & _NOT_OF_THIS_HOST)
+        launcher = shell.launcher if is_local and (is_suggested or self.name == "doctor") else (shell.program,)
+        line = " ".join((*map(quoted, launcher), self.name))
         if shell.data_dir and self.name in ("doctor", "recover") and not self.options & _SELECT_ETCD:
             rest += " --data-dir " + _word(shell.data_dir)
         if self.options & _NOT_OF_THIS_HOST:
@@ -139,7 +144,7 @@ class _Call(NamedTuple):
         if shell.statefulset and self.name in ("doctor", "recover"):
             return f"{line} {shell.statefulset}{rest}"
         line += rest
-        if rest or self.name in _COMPLETE_ALONE:
+        if is_suggested:
             has_state = reads_state(self.name)
             if shell.config and (has_state or self.name in WITH_CONFIG) and "--config" not in self.options:
                 line += " --config " + _word(shell.config)
@@ -396,7 +401,8 @@ def _sentence(pieces: Sequence[str]) -> Sentence:
 def _written(parts: Iterable[_Part], shell: Shell) -> str:
     texts, after_sudo = [], False
     for part in parts:
-        texts.append(part.written(shell._replace(program=shell.path_of(shell.program)) if after_sudo else shell))
+        as_root = shell._replace(program=shell.path_of(shell.program), user="") if after_sudo else shell
+        texts.append(part.written(as_root))
         after_sudo = isinstance(part, _Sudo)
     return "".join(texts)
 

@@ -121,7 +121,7 @@ class Event:
         is_configured = len(self.places) > 1 or (self.backup.is_plain and "/" not in self.places[0])
         place = fragment("") if is_configured else fragment(" {}", self.places[0])
         at = options("--at", [] if self.is_alone else [self.name])
-        return suggest(OWN, "sudo backstay hold remove{}{}{} --reason intended", place, self._cluster_option, at)
+        return suggest(OWN, "backstay hold remove{}{}{} --reason intended", place, self._cluster_option, at)
 
     @property
     def _cluster_option(self) -> Command:
@@ -139,12 +139,12 @@ class Event:
             if kept.until - kept.since > timedelta(seconds=1):  # otherwise its time may also be that of the next backup
                 state = fragment("{} --at {}", source, self.name)
         if deletion is not None and not deletion.has_objects:
-            return "See the keys", suggest(OWN, "sudo backstay keys {}", state)
+            return "See the keys", suggest(OWN, "backstay keys {}", state)
         names = list(_main_namespaces(deletion)) if deletion and with_names and not self.is_over else []
         if not names:
-            return "See what", suggest(OWN, "sudo backstay kube lost --from {}", state)
+            return "See what", suggest(OWN, "backstay kube lost --from {}", state)
         selection = arguments(f"namespace/{name}" for name in names) if names[1:] else fragment("-n {}", names[0])
-        return "Bring it back", suggest(OWN, "sudo backstay kube restore {} {}", source, selection)
+        return "Bring it back", suggest(OWN, "backstay kube restore {} {}", source, selection)
 
     def _times(self, now: datetime) -> list[str]:
         times = self.backup.since, self.backup.until

@@ -11,6 +11,8 @@ from backstay.text.plural import counted
 from backstay.text.values import span_text
 
 _SHOWN_STARTS = 3
+_HOUR = timedelta(hours=1)
+_RATES = {_HOUR: "hourly", DAY: "daily"}
 _BURST = 10
 """A schedule runs in bursts if its longest pause is more than so many times a pause of one minute."""
 
@@ -52,6 +54,17 @@ def describe_starts(tier: Tier, now: datetime) -> str:
     is_daily = tier.schedule is not None and tier.schedule.is_every_day
     starts, form = (starts[: round(a_day)], "%H:%M") if is_daily else (starts, "%a %Y-%m-%d %H:%M")
     return f"{rate}; next: {', '.join(start.strftime(form) for start in starts)}" if starts else rate
+
+
+def describe_schedule(tier: Tier, now: datetime) -> str:
+    """When backups start, such as `at least hourly (every 53 min)` or `daily at 02:00 UTC`."""
+    if (schedule := tier.schedule) is None:
+        rate = _RATES.get(tier.every.length, f"every {span_text(tier.every.length)}")
+        usual = DAY / backups_a_day(tier)
+        return f"at least {rate} (every {span_text(usual, units=1 if usual < _HOUR else 2)})"
+    if schedule.is_every_day and schedule.starts_a_day == 1:
+        return f"daily at {next_starts(tier, now)[0]:%H:%M} {schedule.zone}"
+    return f"{schedule}: {describe_starts(tier, now)}"
 
 
 def describe_kept(tier: Tier) -> str:

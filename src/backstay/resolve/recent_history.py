@@ -27,7 +27,7 @@ from backstay.kube.history.losses import Losses, Present, Scope
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.restore.undo_file import RESTORE_DIRECTORY
 from backstay.kube.safe_access import text
-from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.clusters import host_root, listens, reach
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repository_names import configured_cluster
 from backstay.resolve.sources import Sources, find_repository
@@ -149,7 +149,10 @@ class RecentHistory(Closing):
     @cached_property
     def _options(self) -> ConnectionOptions:
         sources = self._sources
-        return reach(sources.complete(sources.connection), root=host_root(sources.access.environment)).options
+        root = host_root(sources.access.environment)
+        # Nobody has asked for this connection. Beside the files of another host, our own loopback address is a wild guess.
+        probe = listens if root == Path("/") else lambda _: False
+        return reach(sources.complete(sources.connection), root=root, listens=probe).options
 
     @cached_property
     def _live(self) -> HistoryPart | None:

@@ -9,6 +9,8 @@ import os
 import re
 
 LOCAL_PROGRAMS = "/usr/local/bin"
+SUDO_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+"""The usual `secure_path`."""
 
 _SUDOERS = "/etc/sudoers"
 _SECURE_PATH = re.compile(r'(?m)^Defaults\s[^#\n]*?\bsecure_path\s*=\s*"?([^"\s,]+)')

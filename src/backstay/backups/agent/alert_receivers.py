@@ -20,6 +20,7 @@ from backstay.runtime.quick_dataclass import dataclass
 
 VARIABLE = "BACKSTAY_ALERT"
 """This variable replaces the setting. Use it for an address that other users of the host must not read."""
+NO_ALERT = "nobody is told if backups fail; set `alert` in backstay.toml"
 _ADDRESS = r"[^@\s/?:,<>]+@[^@\s/?:,<>]+"
 _MAIL = re.compile(rf"(?:mailto:)?(?P<address>{_ADDRESS}(?:\s*,\s*{_ADDRESS})*)(?:\?(?P<options>.*))?")
 _SERVER = re.compile(r"[^\s:/]+(?::[0-9]{1,5})?")

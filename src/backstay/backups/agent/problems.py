@@ -7,6 +7,8 @@ from dataclasses import field, replace
 
 from backstay import errors
 from backstay.errors.findings import Finding
+from backstay.errors.known_values import current_shell
+from backstay.errors.suggest import Command, Sentence
 from backstay.repository.retention.break_holds import Suspicion
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -47,7 +49,8 @@ class Problem:
 
     def __str__(self) -> str:
         text = f"{self.copy}: {self.evidence}" if self.copy and not self.event else self.evidence
-        return f"{text} [{self.code}]" + (f"\nNext: {self.remedy}" if self.remedy else "")
+        remedy = self.remedy.for_shell(current_shell()) if isinstance(self.remedy, Sentence | Command) else self.remedy
+        return f"{text} [{self.code}]" + (f"\nNext: {remedy}" if remedy else "")
 
 
 @dataclass(frozen=True, slots=True)

@@ -309,6 +309,8 @@ class ClusterStatus:
     """What was found about the last backup, as a sentence; empty without a backup."""
     etcd: EtcdHealth | None = None
     """None unless this host watches the etcd of the cluster."""
+    has_alert: bool | None = None
+    """Whether somebody is told when its backups fail. None without a configuration."""
 
     @property
     def label(self) -> str:

@@ -115,6 +115,7 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         "copies": [_copy_plain(copy) for copy in cluster.copies],
         "findings": findings_plain(cluster.findings),
         "etcd": None if cluster.etcd is None else _etcd_plain(cluster.etcd),
+        "has_alert": cluster.has_alert,
         "exit_status": int(cluster.exit_status),
     }
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
+from backstay.backups.agent.alert_receivers import NO_ALERT
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
 from backstay.backups.agent.status_summary import headline, retirement_text, summary, worst_first
@@ -31,7 +32,9 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
     ordered = worst_first(clusters)
     if len(ordered) > 1 and not verbose:
         of_etcd = (f"{cluster.label}: {line}" for cluster in ordered for line in list(_etcd_lines(cluster))[:1])
-        return "\n\n".join((_overview(ordered), *(paragraph(printable(line)) for line in of_etcd)))
+        silent = [cluster.label for cluster in ordered if cluster.has_alert is False and cluster.retired is None]
+        of_alerts = [f"Alerts of {counted(len(silent), 'cluster')}: {NO_ALERT}"] if silent else []
+        return "\n\n".join((_overview(ordered), *(paragraph(printable(line)) for line in (*of_etcd, *of_alerts))))
     return "\n\n".join(_cluster_text(cluster, verbose=verbose) for cluster in ordered) or "No backups yet."
 
 
@@ -151,6 +154,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
         yield "Next backup", "a backup is being made now" if cluster.is_running else start
     if cluster.etcd is not None:
         yield "etcd", cluster.etcd.summary(cluster.now)
+    if cluster.has_alert is False and cluster.retired is None:
+        yield "Alerts", NO_ALERT
 
 
 def _at_risk(cluster: ClusterStatus) -> str:

@@ -9,9 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from backstay.errors.suggest import Command
-
-SUDO_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-"""The usual `secure_path` of sudo, which replaces the user's PATH."""
+from backstay.runtime.sudo_path import SUDO_PATH
 
 
 def as_typed(

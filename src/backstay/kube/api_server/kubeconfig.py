@@ -1,7 +1,8 @@
 """Reads kubeconfig files: the address of the API server, its authority, and the credentials of one context.
 
-The files are those that kubectl uses: the given file, else all files in `$KUBECONFIG`, else `~/.kube/config`. If several files
-have an entry of the same name, the first entry counts. Relative paths start at the directory of their file.
+The files are those that kubectl uses: the given file, else all files in `$KUBECONFIG`, else `~/.kube/config`. Root has none of
+them on a kubeadm host, so its admin.conf comes last. If several files have an entry of the same name, the first entry counts.
+Relative paths start at the directory of their file.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import base64
 import binascii
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -64,9 +65,14 @@ class Access:
     """The URL of the proxy; empty for a direct connection."""
 
 
-def read_access(environment: Mapping[str, str], *, file: Path | None = None, context: str = "") -> Access:
-    """The server and the credentials of `context`, or of the current context if `context` is empty. Raises `API_UNREACHABLE`."""
-    files = [file] if file is not None else list(_usual_files(environment))
+def read_access(
+    environment: Mapping[str, str], *, file: Path | None = None, context: str = "", root: Path | None = None
+) -> Access:
+    """The server and the credentials of `context`, or of the current context if `context` is empty. Raises `API_UNREACHABLE`.
+
+    `root` is that of the host whose admin.conf may be used.
+    """
+    files = [file] if file is not None else _usual_files(environment, root)
     entries: dict[str, dict[str, Any]] = {section: {} for section in _LISTS}
     current = context
     for path in files:
@@ -114,20 +120,22 @@ def kubeconfig_to_name(environment: Mapping[str, str], root: Path) -> Path | Non
     None if the user has a kubeconfig in the usual place, or if no single file is known.
     """
     try:
-        files = list(_usual_files(environment))
+        files = _usual_files(environment, root)
     except errors.ApiUnreachable:
-        return root / _KUBEADM if os.path.isfile(root / _KUBEADM) else None
-    return files[0].absolute() if environment.get("KUBECONFIG") and len(files) == 1 else None
+        return None
+    is_unusual = environment.get("KUBECONFIG") or files == [root / _KUBEADM]
+    return files[0].absolute() if is_unusual and len(files) == 1 else None
 
 
-def _usual_files(environment: Mapping[str, str]) -> Iterator[Path]:
-    named = [Path(entry) for entry in environment.get("KUBECONFIG", "").split(os.pathsep) if entry]
-    for path in named or [Path(environment.get("HOME") or "~").expanduser() / _USUAL]:
-        if path.exists():
-            yield path
-            continue
-        if not named:
-            raise errors.API_UNREACHABLE.error(f"there is no kubeconfig: {path} does not exist")
+def _usual_files(environment: Mapping[str, str], root: Path | None) -> list[Path]:
+    if named := [Path(entry) for entry in environment.get("KUBECONFIG", "").split(os.pathsep) if entry]:
+        return [path for path in named if path.exists()]
+    own = Path(environment.get("HOME") or "~").expanduser() / _USUAL
+    if own.exists():
+        return [own]
+    if root is not None and os.path.isfile(root / _KUBEADM):
+        return [root / _KUBEADM]
+    raise errors.API_UNREACHABLE.error(f"there is no kubeconfig: {own} does not exist")
 
 
 def _read(file: Path) -> dict[str, Any]:
@@ -222,7 +230,9 @@ def _plugin(entry: object, server: str, authority: str, cluster: Mapping[str, An
 
 
 def _malformed(what: str, file: Path, *, why: str) -> errors.BackstayError:
-    next_step = "check the file and its permissions, or name another one with --kubeconfig"
+    next_step = (
+        "check the file and its permissions (only root may read admin.conf), or name another one with --kubeconfig"
+    )
     return errors.CONFIGURATION_INVALID.error(what, where=str(file), why=why, next_step=next_step)
 
 

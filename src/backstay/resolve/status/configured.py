@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
+from backstay.backups.agent.alert_receivers import VARIABLE
 from backstay.backups.agent.alerts import read_etcd_health
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
@@ -71,7 +72,8 @@ def for_each_cluster(
         if not chosen:
             reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
         wiring = replace(Wiring.of(own, reporter), reads_only_new=True)
-        with typed_in(current_shell()._replace(config=str(file) if access.config else "")):  # not their directory
+        shell = current_shell()
+        with typed_in(shell._replace(config=str(file) if access.config or shell.config else "")):  # not their directory
             of_cluster = with_known_values(work)
         for configured in chosen:
             config = str(file) if names[configured.name] > 1 else ""
@@ -128,7 +130,13 @@ def cluster_status(
         is_running=is_running,
     )
     etcd = read_etcd_health(wiring.access.state_directory, cluster.name) if cluster.watch else None
-    return replace(judge(cluster.name, promise, statuses, now, next_start, host), config=wiring.config, etcd=etcd)
+    status = judge(cluster.name, promise, statuses, now, next_start, host)
+    return replace(status, config=wiring.config, etcd=etcd, has_alert=_has_alert(wiring.access))
+
+
+def _has_alert(access: Access) -> bool | None:
+    configuration = access.configuration
+    return None if configuration is None else bool(configuration.receivers or access.environment.get(VARIABLE))
 
 
 def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:

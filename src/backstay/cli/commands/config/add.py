@@ -19,6 +19,7 @@ from backstay.cli.output.tables import pairs
 from backstay.config.parser import load, read
 from backstay.config.template import with_repository
 from backstay.durable import LocalDisk, rewrite, write_durable
+from backstay.errors.suggest import advice
 from backstay.resolve.clusters import host_root
 from backstay.resolve.configured_keys import existing_recipients
 from backstay.resolve.new_repository import make_repository
@@ -68,7 +69,7 @@ def command(call: Call, *, config: str, target: str, cluster: str, keys: Path | 
     if existing is None:
         raise errors.KEY_UNAVAILABLE.error(
             f"this user writes to no encrypted repository of `{chosen.name}` that answers, so there are no keys to take over",
-            next_step=f"run the command with sudo, on a host that makes the backups. Or {_BY_HAND}",
+            next_step=advice("run the command with sudo, on a host that makes the backups. Or {}", advice(_BY_HAND)),
         )
     model, recipients = existing
     text = _extended_text(file, chosen.name, name, location, model.identity)
@@ -119,7 +120,9 @@ def _extended_text(file: Path, cluster: str, name: str, location: str, identity:
     try:
         text = with_repository(decode_text(file.read_bytes()), cluster, name, location, str(identity or ""))
     except ValueError as problem:
-        raise errors.USAGE.error(f"backstay cannot edit `{file}`", why=str(problem), next_step=_BY_HAND) from problem
+        raise errors.USAGE.error(
+            f"backstay cannot edit `{file}`", why=str(problem), next_step=advice(_BY_HAND)
+        ) from problem
     if mistakes := read(text.encode()).mistakes:
         raise errors.USAGE.error(f"`{name}` cannot be added", why=mistakes[0].problem, next_step=mistakes[0].suggestion)
     return text

@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backups.agent.alert_receivers import read_receiver
+from backstay.backups.agent.alert_receivers import NO_ALERT, read_receiver
 from backstay.backups.companions.gaps import gaps, layout_for
 from backstay.backups.companions.paths import KUBELET_INSTANCE
 from backstay.backups.create.init import new_recipient
@@ -29,16 +29,16 @@ from backstay.cli.output.tables import bullets, pairs
 from backstay.config import values
 from backstay.config.parser import read
 from backstay.config.problems import Wrong
-from backstay.config.search_path import NAME
+from backstay.config.search_path import NAME, SYSTEM
 from backstay.config.template import ClusterSettings, text_of
 from backstay.config.tiers import COUNTS
 from backstay.daemon.alerts import send_test
-from backstay.durable import LocalDisk, write_durable
+from backstay.durable import LocalDisk, translated, write_durable
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.etcd.transport.diagnosis import unexpected_tls
 from backstay.host import systemd
-from backstay.policy.effect import burst_warning, describe_kept, describe_starts
+from backstay.policy.effect import burst_warning, describe_kept, describe_schedule
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
@@ -213,6 +213,9 @@ def command(
         call.reporting.warn(burst)
     undeletable: Sequence[str] = ()
     if not call.dry_run:
+        if file == SYSTEM:  # any other missing directory may be a typing error, or a disk that is not mounted
+            with translated(file):
+                file.parent.mkdir(exist_ok=True)
         undeletable = make_repositories(
             repositories, kept, access, call.reporting, recipients=recipients, single_writer=single_writer
         )
@@ -245,6 +248,7 @@ def command(
             dry_run=call.dry_run,
             now=call.now(),
             undeletable=undeletable,
+            has_alert=bool(receivers),
         ),
     )
 
@@ -391,10 +395,12 @@ def as_text(
     dry_run: bool,
     now: datetime,
     undeletable: Sequence[str],
+    has_alert: bool,
 ) -> str:
     """The result for people: the files, the keys to move away, and the next commands."""
-    when = f"every {tier.every}" if tier.schedule is None else str(tier.schedule)
-    effect = [("Backups", f"{when}: {describe_starts(tier, now)}"), ("Kept", describe_kept(tier))]
+    effect = [("Backups", describe_schedule(tier, now)), ("Kept", describe_kept(tier))]
+    if not has_alert:
+        effect.append(("Alerts", NO_ALERT))
     if dry_run:
         preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()] + effect)
         return f"{text}\n{preview}\nNothing was written."
@@ -403,8 +409,10 @@ def as_text(
         ("etcd", ", ".join(endpoints)),
         *((f"Made {name}", location) for name, location in repositories.items()),
     ]
-    deletes = f"may not delete in {' and '.join(undeletable)}, so allow that" if undeletable else "deletes older ones"
-    rows += [*effect, ("This host", f"runs a drill each day, and {deletes}")]
+    deletes = (
+        f"may not delete in {' and '.join(undeletable)}, so allow that" if undeletable else "deletes expired backups"
+    )
+    rows += [*effect, ("This host", f"tests a restore daily; {deletes}")]
     away = [
         f"{keys.operator} opens every backup: move it to where you restore, and keep a copy",
         *(f"{path} is for emergencies: print it and lock it away" for path in keys.recovery.values()),
@@ -415,7 +423,7 @@ def as_text(
 
 def next_commands(file: Path, cluster: str) -> tuple[Command, ...]:
     """The command that makes all backups from now on: by systemd, or by itself on a host without systemd."""
-    config = options("--config", [] if str(file) == NAME else [file])
+    config = options("--config", [] if file in (Path(NAME), SYSTEM) else [file])
     if systemd.running_systemd() is None:
         note = "no systemd here: keep it running"
         if os.geteuid() == 0:  # then the state directory belongs to root

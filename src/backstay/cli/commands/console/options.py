@@ -5,6 +5,7 @@ Secrets appear neither on a page nor in the arguments of a process: commands get
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 
 import click
@@ -18,6 +19,7 @@ _OWN = frozenset(("source", "port", "no_browser", "page", "show_secrets", "passp
 _REPORTING = frozenset(("output", "quiet", "log_format", "progress"))
 _REPOSITORY = frozenset(("identity", "state_dir", "config", "limit_upload", "limit_download"))
 _KUBE = frozenset(("encryption_config", "kms_keys", "kms_socket", "kubernetes_version", "prefix"))
+_PATHS = frozenset(("identity", "state_dir", "encryption_config", "kms_keys"))
 _SECRET_FLAGS = frozenset(("user", "password", "auth_jwt_token"))
 
 
@@ -58,4 +60,5 @@ def _words(parameter: click.Parameter, value: object) -> Iterator[str]:
     elif value not in (None, False):
         for element in value if isinstance(value, tuple) else (value,):
             if "AGE-SECRET-KEY-" not in str(element).upper():  # a key that was given instead of its file
-                yield from (option, str(element))
+                is_path = parameter.name in _PATHS and os.path.exists(str(element))
+                yield from (option, os.path.abspath(str(element)) if is_path else str(element))

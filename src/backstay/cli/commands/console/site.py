@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -12,11 +13,12 @@ from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.reporter import Reporting
 from backstay.console.pages.backups import status_page
 from backstay.console.responses import Options, Words
-from backstay.console.site import Dataset, Site, Status, datasets_of
+from backstay.console.site import LIVE, Dataset, Site, Status, datasets_of
 from backstay.console.templates import filled
 from backstay.durable import LocalDisk, write_durable
 from backstay.kube.objects import Settings
 from backstay.resolve.connection_options import resolve
+from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import NO_CACHE, Sources, find_repository
 from backstay.runtime.clock import SystemClock
@@ -37,6 +39,11 @@ def made_site(
     Raises the errors of opening a repository or the configuration.
     """
     access, cluster = sources.access, sources.cluster
+    config = other_terminal(access).config
+    if config and (access.config or not os.path.exists(source)) and source != LIVE:
+        options = options._replace(repository=_with_config(options.repository, Path(config)))
+    if os.path.exists(source):  # its commands are pasted in another directory
+        source = os.path.abspath(source)
     datasets = datasets_of(source, access, cluster, options) if source else _configured(access, cluster, options)
     status = _status_of(source, access, replace(reporting, quiet=True))
     return Site(datasets, sources, settings, status=status, keys=keys, show_secrets=show_secrets)
@@ -65,7 +72,11 @@ def _configured(access: Access, cluster: str, options: Options) -> Sequence[Data
     files = chosen_files(access.config)
     found: dict[str, Dataset] = {}
     for file in files:
-        own = options._replace(repository=_with_config(options.repository, file)) if len(files) > 1 else options
+        own = (
+            options._replace(repository=_with_config(options.repository, file.absolute()))
+            if len(files) > 1
+            else options
+        )
         for configured in load(file).clusters.values():
             repository = next((entry.name for entry in configured.repositories if entry.form is Form.REPOSITORY), None)
             if repository is not None and cluster in ("", configured.name):

@@ -26,7 +26,9 @@ from backstay.cli.options.shared import Duration
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
 from backstay.errors import ExitStatus
+from backstay.errors.known_values import current_shell
 from backstay.errors.suggest import OWN, Command, fragment, options, suggest
+from backstay.resolve.host_root import host_root
 from backstay.text.values import duration_seconds
 
 if TYPE_CHECKING:
@@ -75,7 +77,7 @@ _CLAIMS = "persistentvolumeclaims"
 @click.option(
     "--kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The kubeconfig of the running cluster. Default: the same as for kubectl.",
+    help="The kubeconfig of the running cluster. Default: that of kubectl, else kubeadm's admin.conf.",
 )
 @click.option("--context", default="", metavar="NAME", help="The context in the kubeconfig.")
 @click.option(
@@ -140,6 +142,7 @@ def command(
     from backstay.cli.commands.kube.state_choice import StateFinder
     from backstay.cli.output.tables import printable
     from backstay.kube.api_server import Served, read_access
+    from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
     from backstay.kube.api_server.watchdog import WatchedApiServer
     from backstay.kube.history.losses import Scope
     from backstay.kube.printers.label_selectors import read_label_selector
@@ -160,7 +163,10 @@ def command(
             "--with-volumes needs --into-other-cluster, and cannot be combined with --to-namespace"
         )
     patches = patches_of(patch_files)
-    access = read_access(call.environment, file=kubeconfig, context=context)
+    root = host_root(call.environment)
+    if kubeconfig is None and current_shell().user and "KUBECONFIG" in call.environment:
+        kubeconfig = kubeconfig_to_name(call.environment, root)  # sudo removes the variable from our next commands
+    access = read_access(call.environment, file=kubeconfig, context=context, root=root)
     with ExitStack() as opened:
         api = opened.enter_context(WatchedApiServer(access, call.environment))
         with call.reporting.waiting("asking the API server"):

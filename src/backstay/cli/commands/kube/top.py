@@ -12,6 +12,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Format
 from backstay.cli.output.line_wrap import paragraph, width
+from backstay.errors.suggest import advice
 
 if TYPE_CHECKING:
     from backstay.kube.objects.usage import Usage
@@ -51,7 +52,9 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
         usage, quota = usage_of(objects, limit), quota_of(objects, source, call.environment)
         file_bytes = objects.source.file_size
     plain = {**_top_plain(usage), "file_bytes": file_bytes, "quota_bytes": quota}
-    call.show(plain, lambda: f"{_top_text(usage)}\n{_file_text(file_bytes, quota)}\n\n{paragraph(_REMEDY, indent='')}")
+    call.show(
+        plain, lambda: f"{_top_text(usage)}\n{_file_text(file_bytes, quota)}\n\n{paragraph(advice(_REMEDY), indent='')}"
+    )
 
 
 def _file_text(file_bytes: int, quota: int | None) -> str:
