@@ -17,7 +17,7 @@ import pytest
 
 from backstay.cli.commands.kube import restore as kube_restore
 from backstay.crypto import key_slots
-from backstay.resolve import etcd_program, recent_history
+from backstay.resolve import clusters, etcd_program, recent_history
 from backstay.runtime import native
 from backstay.telemetry import redaction
 from tests.support.commands import suggestion_check
@@ -68,6 +68,8 @@ def pytest_configure(config: pytest.Config) -> None:
     # Unasked, no command in this process takes an etcd or a kubeconfig from this machine, or from the processes of another test.
     for module in (etcd_program, recent_history, kube_restore):
         module.host_root = lambda environment: Path(environment.get("BACKSTAY_HOST_ROOT") or "/nonexistent")  # type: ignore[attr-defined]
+    # Whoever answers at etcd's default address is not ours.
+    clusters.reach.__kwdefaults__["listens"] = lambda endpoint: endpoint.port != 2379 and clusters.listens(endpoint)
     if (
         signal.getsignal(signal.SIGINT) is signal.SIG_IGN
     ):  # a shell's background job, and then all that the tests interrupt

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 import shutil
+import time
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -180,9 +182,73 @@ def test_the_hold_stays_for_the_rest_of_a_deletion_that_a_backup_has_interrupted
     assert [hold["until"] for hold in host.holds()] == [None, None]
 
 
-def test_an_acceptance_names_the_place_that_was_away(host: Host) -> None:
+@pytest.mark.parametrize("place", ["near", "far", "files"])
+@pytest.mark.parametrize("is_other_host", [False, True])
+def test_a_place_that_was_away_does_not_raise_an_accepted_loss_again(
+    host: Host, place: str, is_other_host: bool
+) -> None:
+    away = Path(place).rename("away")
+    host.night(delete=SHOP)
+    away.rename(place)
+    assert host.accept() == 0
+    if is_other_host:
+        (host.state / "clusters/etcd/accepted-losses").unlink()
+    host.told()
+    assert (host.night(), host.run("status")) == (0, 0), host.out
+    assert not host.holds() and not host.held_files()
+    assert not any("deleted" in alert for alert in host.told())
+
+
+def test_an_acceptance_reaches_a_hold_in_a_place_that_did_not_answer(host: Host) -> None:
+    host.night(delete=SHOP)
+    away = Path("far").rename("away")
+    assert host.accept() == 3
+    away.rename("far")
+    assert (host.night(), host.run("status"), host.holds()) == (0, 0, [])
+
+
+@pytest.mark.parametrize("accepted", [1, 2])
+def test_a_place_that_missed_two_losses_keeps_its_hold_until_both_are_accepted(host: Host, accepted: int) -> None:
     away = Path("far").rename("away")
     host.night(delete=SHOP)
+    host.night(delete=PAY)
     away.rename("far")
-    assert host.accept() == 0
-    assert "far has no such hold" in host.err
+    assert [host.accept() for _ in range(accepted)] == [0] * accepted
+    host.night()
+    assert bool(host.json("hold", "list", "far")) == (accepted == 1)
+
+
+def test_an_accepted_loss_does_not_excuse_the_next_one(host: Host) -> None:
+    host.night(delete=SHOP)
+    host.accept()
+    assert (host.night(delete=PAY), len(host.holds()), len(host.held_files())) == (3, 2, 1)
+
+
+def test_a_hold_that_is_removed_by_its_id_stays_in_the_other_places(host: Host) -> None:
+    host.night(delete=SHOP)
+    (hold,) = host.json("hold", "list", "near")
+    host.json("hold", "remove", "near", hold["id"], "--reason", "far keeps it")
+    assert (host.night(), len(host.holds()), len(host.held_files())) == (3, 1, 1)
+
+
+def test_pods_and_jobs_without_a_controller_keep_the_hold_but_not_the_warning(host: Host) -> None:
+    bare = ["/registry/pods/webshop/debug", *(f"/registry/jobs/webshop/{number}" for number in range(9))]
+    managed, elsewhere = "/registry/pods/webshop/web-x7k2p", "/registry/jobs/ci/build"
+    with host.etcd.client() as client:
+        client.kv.put(managed.encode(), b'{"metadata": {"ownerReferences": [{"controller": true}]}}')
+    host.night(put=[*bare, elsewhere])
+    host.night(delete=[*SHOP, *bare, managed, elsewhere])
+    assert host.night(put=SHOP) == 0
+    assert "not back: 9 of the jobs in webshop and 1 of the pods in webshop" in " ".join(host.out.split())
+    assert [hold["until"] for hold in host.holds()] == [None, None]
+    host.night(put=bare)
+    assert [bool(hold["until"]) for hold in host.holds()] == [True, True]
+
+
+def test_a_run_removes_the_history_that_a_restore_has_secured_a_week_ago(host: Host) -> None:
+    (directory := host.state / "kube-restore").mkdir()
+    for name, days in (("etcd-old.db.age", 8), ("etcd-new.db.age", 6)):
+        (directory / name).touch()
+        os.utime(directory / name, (time.time() - days * 86400,) * 2)
+    host.night()
+    assert [file.name for file in directory.iterdir()] == ["etcd-new.db.age"]

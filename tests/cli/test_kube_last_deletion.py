@@ -178,7 +178,7 @@ def test_a_deleted_namespace_comes_back_whole_and_a_second_run_takes_the_same_st
     history.start()
     whole = {"shop", "a", "b"} | (set() if kept_in in ("nothing", "backup") else {"new"})
     assert history.lost() == history.lost("-n", "shop") == whole
-    assert "state before" in history.said and "--at" in history.said
+    assert re.search(r"(just|stored state) before namespace shop was deleted", history.said)
     assert ("may be missing" in history.said) is (kept_in in ("backup", "nothing"))
     assert history.lost("configmaps") == whole - {"shop"}
     assert history.restore("cm/b") == {"shop", "b"}
@@ -195,7 +195,7 @@ def test_the_last_accident_among_the_chosen_objects_counts_and_at_changes_nothin
     assert history.lost() == {"c"}
     assert history.lost("-n", "shop") == {"a", "b"}
     assert history.lost("--at", "latest") == {"a", "b", "c"}
-    assert "the last state before" not in history.said
+    assert "was deleted" not in history.said
     assert history.restore("configmap", "old", "c") == {"old", "c"}
 
 

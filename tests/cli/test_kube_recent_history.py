@@ -324,10 +324,46 @@ def test_a_typing_error_does_not_discard_the_secured_history(day: Day) -> None:
     assert day.has_todays_work
 
 
-def test_a_copy_has_todays_work_or_names_the_missing_time(day: Day) -> None:
+@pytest.mark.parametrize("source", ["near", "files"])
+def test_a_copy_of_a_deleted_namespace_has_todays_work(day: Day, source: str) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
-    report = day.restore("near -n shop --to-namespace look")
-    assert report["gap"] or day.server.find("secret", "made-today", "look"), day.said
+    assert day.restore(f"{source} -n shop --to-namespace look")["gap"] is None
+    assert day.server.find("secret", "made-today", "look") and not day.server.find("namespace", "shop")
+    assert (day.server.find("configmap", "settings", "look") or {})["data"] == {"v": "today"}
+
+
+def test_a_copy_finds_a_namespace_that_the_newest_backup_lacks(day: Day) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.run("backup near", 0, 3)
+    day.restore("near -n shop --to-namespace look --identity key")
+    assert day.server.find("secret", "made-today", "look")
+
+
+def test_a_copy_of_a_whole_namespace_shows_the_backup(day: Day) -> None:
+    day.restore("near -n shop --to-namespace look")
+    assert (day.server.find("configmap", "settings", "look") or {})["data"] == {"v": "night"}
+
+
+def test_the_advice_about_a_copy_changes_only_the_copy(day: Day) -> None:
+    day.delete(TODAY)
+    put_all(day.etcd, {**SETTINGS, "data": {"v": "last"}})
+    day.delete(SETTINGS, SHOP)
+    follow_advice(day, day.restore("near -n shop --to-namespace look"))
+    assert (day.server.find("configmap", "settings", "look") or {})["data"] == {"v": "last"}
+    assert not day.server.find("namespace", "shop")
+
+
+def test_the_secured_history_is_unreadable_on_the_disk_and_after_a_restart(
+    day: Day, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.restore("near configmap/settings -n shop")
+    stored = [file.read_bytes() for file in tmp_path.glob("state/**/*") if file.is_file()]
+    assert day.snapshots and not any(b"made-today" in content for content in stored)
+    day.compact()
+    (tmp_path / "memory").mkdir()
+    monkeypatch.setattr("backstay.resolve.secured_history._IN_MEMORY", tmp_path / "memory")
+    assert day.restore("near -n shop", 0, 3)["gap"]
 
 
 def test_a_restore_does_not_delete_the_history_that_it_needs(day: Day) -> None:
@@ -339,7 +375,8 @@ def test_a_restore_does_not_delete_the_history_that_it_needs(day: Day) -> None:
     assert day.has_todays_work, day.snapshots
 
 
-def test_a_replaced_node_whose_etcd_went_back_is_a_warning(day: Day, tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_admitted", [True, False], ids=["admitted", "shared key"])
+def test_a_replaced_node_whose_etcd_went_back_is_a_warning(day: Day, tmp_path: Path, is_admitted: bool) -> None:
     day.etcd.stop()
     shutil.copytree(tmp_path / "data", tmp_path / "old")
     day.etcd.start()
@@ -350,10 +387,16 @@ def test_a_replaced_node_whose_etcd_went_back_is_a_warning(day: Day, tmp_path: P
     (tmp_path / "old").rename(tmp_path / "data")
     day.etcd.start()
     day.environment["BACKSTAY_STATE_DIR"] = str(tmp_path / "new-state")
-    day.run("admit near --root-key kit --writer new")
+    if is_admitted:
+        day.run("admit near --root-key kit --writer new")
+    else:
+        (key,) = tmp_path.glob("state/*/signing.key")
+        (tmp_path / "new-state" / key.parent.name).mkdir(parents=True)
+        shutil.copy(key, tmp_path / "new-state" / key.parent.name)
     for _ in range(2):
         day.run("backup near", 0, 3)
-    day.run("admit near --root-key kit --writer new", 0, 3)
+    if is_admitted:
+        day.run("admit near --root-key kit --writer new", 0, 3)
     day.run("status near", 3)
 
 

@@ -221,7 +221,7 @@ def test_nobody_guesses_between_two_filled_clusters(host: Host, hours: int, monk
     last, filled = host.has_file("last.db", hours), host.has_file("filled.db", 1)
     assert host.run("recover", "--plan") == errors.SOURCE_UNCLEAR.exit_status
     assert all(f"`sudo backstay recover --from {path}`" in host.err for path in (last, filled))
-    assert f"keys: {ORDERS + 10}, only here, or with another value: {ORDERS + 10}" in host.err
+    assert f"{ORDERS + 10} keys; {ORDERS + 10} only here, or with another value" in host.err
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("click.prompt", lambda *_, **__: 2)
     assert host.plan()["source"] == str(last)

@@ -40,6 +40,8 @@ SET_UPS = ("one host", "three hosts", "cronjob", "no state")
 RELEASES = ("0.3.0", "0.4.0", "0.5.0")
 LIFETIMES = (timedelta(hours=1), DAY, 2 * DAY, 3 * DAY, WEEK, 30 * DAY)
 SHOP, PODS, JOBS = b"/registry/configmaps/shop/", b"/registry/pods/shop/", b"/registry/jobs/ci/"
+BARE = b"/registry/jobs/shop/"
+"""Jobs without a controller, which are deleted with the namespace."""
 OTHERS, BUILDS = b"/registry/secrets/default/", b"/registry/example.com/builds/ci/"
 NEVER = datetime.max.replace(tzinfo=UTC)
 
@@ -71,7 +73,7 @@ class Etcd:
 
     def fingerprint(self) -> Fingerprint:
         entries = ((name, key.created, key.created, 1, 0, None) for name, key in sorted(self.keys.items()))
-        return Fingerprint(revision=self.revision, keys=KeyTable.of(entries))
+        return Fingerprint(revision=self.revision, keys=KeyTable.of(entries, lambda key: key.startswith(PODS)))
 
 
 def as_remembered_by(release: str, state: Fingerprint) -> Fingerprint:
@@ -111,6 +113,7 @@ class World:
         self.now, self.etcd = datetime(2030, 1, 1, tzinfo=UTC), Etcd()
         self.etcd.create(SHOP, 30, self.chance)
         self.etcd.create(OTHERS, 4, self.chance)
+        self.etcd.create(BARE, 2, self.chance)
         self.job_life, self.build_life = self.chance.choice(LIFETIMES), self.chance.choice(LIFETIMES)
         self.busy_until = self.repository_returns = self.now
         self.is_without_pods = False
@@ -397,11 +400,12 @@ class World:
         left = self.etcd.count(OTHERS, BUILDS) + 12
         seen = [self.existing[self.newest].counted_keys] if self.newest in self.existing else [0]
         if left < min(*seen, self.etcd.count(SHOP, OTHERS, BUILDS)) / 2 and self.repository_returns <= self.now:
-            self.deleted = [name for name in self.etcd.keys if name.startswith(SHOP)]
+            self.deleted = [name for name in self.etcd.keys if name.startswith((SHOP, BARE))]
             if self.newest not in self.losses:
                 saved = set(self.existing[self.newest].keys.hashes)
                 self.owed[self.newest] = {name for name in self.deleted if key_hash(name) in saved}
             self.etcd.delete(SHOP)
+            self.etcd.delete(BARE)
             self.note_loss()
 
     def restore(self, share: float = 0.0) -> None:

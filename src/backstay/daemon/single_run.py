@@ -58,6 +58,7 @@ from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.running_history import has_other_history
+from backstay.resolve.secured_history import RESTORE_DIRECTORY, remove_expired
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, outcome
 from backstay.telemetry import Reporter
@@ -148,6 +149,7 @@ class SingleRun:
                 with self._attempt(role):
                     with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
                         remove_leftovers(wiring.tools.spill)
+                    remove_expired(self._access.state_directory / RESTORE_DIRECTORY)
                     report, memory = self._maintain(wiring) if role == MAINTAINER else self._back_up(wiring)
             finally:
                 wiring.tools.progress.finish()

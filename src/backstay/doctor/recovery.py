@@ -28,12 +28,12 @@ from backstay.snapshot.opened.downloads import typed
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe
 from backstay.verdict.guard import lacks_data, stop_order
+from backstay.verdict.member_recovery import MemberRecovery, choose_member_recovery
 from backstay.verdict.membership import name_of
 from backstay.verdict.sources import best_sources
 from backstay.verdict.state import FIRST_REVISION, ClusterState, MemberState, Source, at_revision
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Conflict
-from backstay.verdict.way_back import WayBack, way_back
 from backstay.verdict.writes import is_best_source
 
 _STAND_BY = suggest(OWN, "sudo backstay recover --stand-by")
@@ -70,31 +70,31 @@ def restore(facts: Facts) -> Advice:
 
 def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
     """The advice if this host cannot simply join. doctor has not compared the backups, so `recover` makes the choice."""
-    way, other = way_back(state, [peer.name for peer in facts.peers])
+    way, other = choose_member_recovery(state, [peer.name for peer in facts.peers])
     match way:
-        case WayBack.CHOOSE_SIDE:
+        case MemberRecovery.CHOOSE_SIDE:
             return _choose_side(own, other, facts)
-        case WayBack.REVERT_CLUSTER:
+        case MemberRecovery.REVERT_CLUSTER:
             task = advice(
                 "decide whether the whole cluster shall go back: the plan shows to what. For single objects, use `backstay kube "
                 "restore`. If the change was intended, remove the hold that `backstay status` names after the next backup"
             )
             return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
-        case WayBack.REPLACE_EMPTIED_MEMBERS:
+        case MemberRecovery.REPLACE_EMPTIED_MEMBERS:
             return restore_alone(facts)
         case _ if facts.server is not None and facts.server.joins:
             return join_server(facts)
-        case WayBack.RESTORE_ONLY_MEMBER if own.serves or len(dict(initial_cluster(facts.flags))) <= 1:
+        case MemberRecovery.RESTORE_ONLY_MEMBER if own.serves or len(dict(initial_cluster(facts.flags))) <= 1:
             return restore_alone(facts)
-        case WayBack.RESTORE_ONLY_MEMBER:
+        case MemberRecovery.RESTORE_ONLY_MEMBER:
             task = advice(
                 "if this is the only member, run `sudo backstay recover`; else start the other members, and run doctor again"
             )
             unknown = Unknown("whether the other members in --initial-cluster still exist", "the data lists none")
             return Decision(task, suggest(OWN, "sudo backstay recover --look"), unknown)
-        case WayBack.CONTINUE_ON_OTHER if facts.is_recoverable:
+        case MemberRecovery.CONTINUE_ON_OTHER if facts.is_recoverable:
             return _continue_on(facts, other)
-        case WayBack.JOIN_AFTER_ELECTION if facts.is_recoverable:
+        case MemberRecovery.JOIN_AFTER_ELECTION if facts.is_recoverable:
             why = "the other members run, but have no leader yet: repeat this command until it succeeds"
             return suggest(OWN, "sudo backstay recover --join {}", other.url, note=why)
     return ask_the_others(facts)

@@ -55,7 +55,7 @@ def before_gaps(
 
 
 class Measures(NamedTuple):
-    """What is known about a backup without a key. In a repository, the revision is encrypted."""
+    """What is known about a backup without a key."""
 
     keys: int | None = None
     revision: int | None = None

@@ -3,6 +3,9 @@
 Warning and keeping are separate. The warning ends when nine of ten keys are back, because controllers give some objects new names.
 A backup stays held until all of its own deleted keys are back, and then for `KEPT_AFTER_RESTORE`: only names are compared, so an
 object that is back may have other content.
+
+Controllers replace their own Pods and Jobs. The others are followed too, but only in the namespaces of the deletion, because
+elsewhere they come and go. They keep the hold, but not the warning: a finished Job cannot come back.
 """
 
 from __future__ import annotations
@@ -15,7 +18,7 @@ from typing import NamedTuple
 
 from backstay.formats.deletion import DeletedKeys, Deletion
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
-from backstay.history.fingerprint import KeyTable, key_hash
+from backstay.history.fingerprint import KeyTable, is_workload, key_hash
 
 KEPT_AFTER_RESTORE = timedelta(days=30)
 NAMESPACES = "namespaces"
@@ -39,7 +42,8 @@ def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported
     for key, folder in before.followed_keys():
         namespace = namespaces.get(key, folder.namespace)
         (left if key in present else gone).setdefault((folder.resource, namespace), []).append(key)
-        hit[namespace] += key not in present
+        hit[namespace] += key not in present and not is_workload(folder.resource)
+    gone = {(resource, name): keys for (resource, name), keys in gone.items() if hit[name]}
     tenth = hit.total() / 10
     left = {(resource, name): keys for (resource, name), keys in left.items() if name and hit[name] > tenth}
     gone |= {group: [] for group in left if group not in gone}
@@ -62,7 +66,8 @@ def count_missing(followed: FollowedDeletion, state: KeyTable, now: datetime) ->
         groups.append(replace(group, deleted=len(deleted), missing=sum(key not in present for key in deleted)))
         hashes.append([*deleted, *(key for key in left if key in present)])
     deletion = replace(followed.deletion, groups=tuple(groups))
-    if deletion.is_reported and deletion.restored is None and 10 * deletion.missing <= deletion.deleted:
+    lasting = replace(deletion, groups=tuple(group for group in groups if not is_workload(group.resource)))
+    if deletion.is_reported and deletion.restored is None and 10 * lasting.missing <= lasting.deleted:
         deletion = replace(deletion, restored=now.timestamp())
     return FollowedDeletion(deletion, hashes)
 

@@ -9,14 +9,14 @@ import hashlib
 import re
 from array import array
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from itertools import compress
 from typing import NamedTuple
 
 from backstay.formats import schema
-from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, has_controller
 from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries
 from backstay.repository.points.source import RecordIndex, classify
 from backstay.runtime import native
@@ -87,6 +87,11 @@ def is_counted(key: bytes, lease: int) -> bool:
     return kind_of(key, lease) is KeyKind.USER and _resource_of(key) not in _WORKLOADS
 
 
+def is_workload(resource: str) -> bool:
+    """Whether the objects of `resource` come and go in ordinary life."""
+    return resource.encode() in _WORKLOADS
+
+
 def _resource_of(key: bytes) -> bytes:
     found = _RESOURCE.match(key)
     return found[1] if found else b""
@@ -126,10 +131,12 @@ class KeyTable:
     """The number of counted keys of each resource of Kubernetes; "" has all others. None in a table of an earlier release."""
     folders: tuple[Folder, ...] = ()
     """Empty in a table of an earlier release."""
+    unmanaged: list[int] = field(default_factory=list)
+    """The positions of the users' workloads that no controller is known to replace, such as a bare Pod or Job."""
 
     @classmethod
-    def of(cls, entries: Iterable[EntryFields]) -> KeyTable:
-        """The table of `entries`, which are sorted by key."""
+    def of(cls, entries: Iterable[EntryFields], is_managed: Callable[[bytes], bool] = lambda _: False) -> KeyTable:
+        """The table of `entries`, which are sorted by key. `is_managed` tells whether a key's workload has a controller."""
         table, counts = cls(), Counter[bytes]()
         folders: list[Folder] = []
         last: tuple[bytes, ...] = ()
@@ -148,17 +155,22 @@ class KeyTable:
                 folders.append(Folder(len(table.hashes) - 1, resource.decode(), namespace.decode()))
             if kind is KeyKind.USER and resource not in _WORKLOADS:
                 counts[resource if resource in counts or len(counts) < _MOST_RESOURCES else b""] += 1
+            elif kind is KeyKind.USER and not is_managed(key):
+                table.unmanaged.append(len(table.hashes) - 1)
         table.resources = {resource.decode(): count for resource, count in counts.items()}
         if len(folders) <= _MOST_FOLDERS:
             table.folders = tuple(folders)
         return table
 
     def followed_keys(self) -> Iterator[tuple[int, Folder]]:
-        """The hash and the folder of each key that must come back after a deletion. Without `folders`, workloads are included."""
+        """The hash and the folder of each key that must come back after a deletion. Without `folders`, that is every key."""
         folders = self.folders or (Folder(start=0, resource="", namespace=""),)
         ends = [*(folder.start for folder in folders[1:]), len(self.hashes)]
+        unmanaged = set(self.unmanaged)
         for folder, end in zip(folders, ends, strict=True):
-            if folder.resource.encode() not in _WORKLOADS:
+            if is_workload(folder.resource):
+                yield from ((self.hashes[at], folder) for at in range(folder.start, end) if at in unmanaged)
+            else:
                 kinds = LASTING if folder.resource in _ALSO_OF_USERS else (KeyKind.USER,)
                 yield from ((self.hashes[at], folder) for at in range(folder.start, end) if self.kinds[at] in kinds)
 
@@ -225,12 +237,17 @@ def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fi
         fast = native_walk.classified(store) if native.absent is None else None
         records = (fast or classify(store)).index
     sealing = store.item(schema.META, schema.SEALING)
+    source = StoredSource(store)
+
+    def is_managed(key: bytes) -> bool:
+        return (item := source.get(key)) is not None and has_controller(item.value)
+
     return Fingerprint(
         revision=store.revision,
         compact_revision=store.compact_revision,
         raft_index=raft_index_of(store) or None,
         records=records,
-        keys=KeyTable.of(StoredSource(store).key_fields(NEWEST)),
+        keys=KeyTable.of(source.key_fields(NEWEST), is_managed),
         recoveries=recoveries_of(store),
         encryption=hashlib.sha256(sealing).hexdigest()[:16] if sealing else "",
     )

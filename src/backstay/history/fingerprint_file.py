@@ -34,6 +34,7 @@ def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
         "encryption": state.encryption,
         **({} if state.keys.resources is None else {"resources": state.keys.resources}),
         **({"folders": state.keys.folders} if state.keys.folders else {}),
+        **({"unmanaged": state.keys.unmanaged} if state.keys.unmanaged else {}),
         "records": len(state.records.mains),
         "keys": len(state.keys.hashes),
         "crc32": _checksum(state.records, state.keys),
@@ -66,6 +67,7 @@ def read_fingerprint(file: BinaryIO) -> Fingerprint:
         if "resources" in header:
             keys.resources = {name: int(count) for name, count in dict(header["resources"]).items()}
         keys.folders = from_json(tuple[Folder, ...], header.get("folders", []))
+        keys.unmanaged = list(map(int, header.get("unmanaged", ())))
     if not all(0 <= folder.start < lengths["keys"] for folder in keys.folders):
         raise ValueError("a folder lies outside the keys")
     columns = _columns(records, keys)

@@ -159,10 +159,13 @@ def gap_findings(
         return findings
     entries = read_recent(repository, cluster, min(point.time for point in points))
     counts = {entry.subject: entry.keys for entry in entries if entry.keys is not None}
+    revisions = {entry.subject: entry.revision for entry in entries if entry.revision is not None}
     own_id = remembered[-1].cluster_id if remembered else ""
     measures = {
         one.id: Measures(
-            keys=counts.get(one.id), cluster_id="another" if is_of_other_cluster(one.lineage, own_id) else own_id
+            keys=counts.get(one.id),
+            revision=revisions.get(one.id),
+            cluster_id="another" if is_of_other_cluster(one.lineage, own_id) else own_id,
         )
         for one in backups
     }

@@ -1,16 +1,24 @@
-"""Accepts a loss that `status` shows, in all its places. Holds that a person has made are no part of an event, so they stay."""
+"""Accepts a loss that `status` shows, in all its places. Holds that a person has made are no part of an event, so they stay.
+
+STATE/clusters/<cluster>/accepted-losses      for the places that are away; each repository that answers has the same lines
+"""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime
+from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.status import ClusterStatus
 from backstay.backups.plain.file_names import HOLD_SUFFIX, RELEASE_SUFFIX
 from backstay.backups.retention.mark import require_maintainer
+from backstay.crypto.signatures import SigningKey
+from backstay.durable import LocalDisk, make_directories, rewrite
 from backstay.errors.suggest import advice, fragment
+from backstay.history.acceptance import Acceptance, encode_acceptance
 from backstay.history.events import Event
 from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.retention.break_holds import KeptBackup, open_breaks
@@ -43,8 +51,45 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
     )
 
 
-def give_up(kept: KeptBackup, location: str, access: Access, reason: str, now: datetime) -> None:
-    """Let the backup before a loss expire in one place. Raises the errors of the storage, and `SIGNING_KEY_INVALID`."""
+def encode_for_other_places(status: ClusterStatus, event: Event) -> str:
+    """The note that `event` is accepted. Empty if an earlier event is still open, and no numbers of keys tell the two apart."""
+    is_ambiguous = not event.backup.is_deletion and any(one.backup.since < event.backup.since for one in status.events)
+    return "" if is_ambiguous else encode_acceptance(Acceptance.of(status.cluster, event.backup))
+
+
+def remember_on_host(access: Access, cluster: str, note: str) -> None:
+    """Keep the `note` of an acceptance. After an error, a place that was away may only ask again."""
+    file, disk = _notes_file(access, cluster), LocalDisk()
+    with suppress(OSError, errors.BackstayError):
+        make_directories(disk, file.parent, 0o700)
+        rewrite(disk, file, "\n".join([*noted_on_host(access, cluster), note]).encode(), mode=0o600)
+
+
+def noted_on_host(access: Access, cluster: str) -> list[str]:
+    """The notes of `remember_on_host`."""
+    with suppress(OSError, ValueError):
+        return _notes_file(access, cluster).read_text(encoding="ascii").splitlines()
+    return []
+
+
+def _notes_file(access: Access, cluster: str) -> Path:
+    return access.state_directory / "clusters" / cluster / "accepted-losses"
+
+
+def give_up(
+    kept: KeptBackup,
+    location: str,
+    access: Access,
+    reason: str,
+    now: datetime,
+    *,
+    note: str = "",
+    keys: Sequence[SigningKey] = (),
+) -> None:
+    """Let the backup before a loss expire in one place. Raises the errors of the storage, and `SIGNING_KEY_INVALID`.
+
+    A repository passes the `note` on to other hosts. `keys` may sign if the state directory has no key.
+    """
     if kept.is_plain:
         with opened_store(location, access) as store:
             if kept.kind is None:
@@ -53,9 +98,12 @@ def give_up(kept: KeptBackup, location: str, access: Access, reason: str, now: d
                 store.delete(kept.name + HOLD_SUFFIX)
         return
     with opened_repository(location, access, SilentReporter()) as repository:
-        key = state_of(access, repository).maintaining_key()
+        trusted = (key for key in keys if repository.trust.writer(key.public) is not None)
+        key = state_of(access, repository, next(trusted, None)).maintaining_key()
         require_maintainer(repository, key)
         if kept.kind is None:
             put_release(repository, Release(time=now, points=(kept.name,), reason=reason), key, os.urandom)
         for hold in (hold for hold in open_breaks(repository) if hold.id == kept.hold):
             release_hold(repository, hold, reason, key, now=now, entropy=os.urandom)
+        if note:
+            put_release(repository, Release(time=now, points=(kept.name,), reason=note), key, os.urandom)

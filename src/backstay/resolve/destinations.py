@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import field
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
+from backstay import errors
 from backstay.backups.agent.objectives import Promised, promised
 from backstay.backups.agent.plain_destination import PlainCopy
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
@@ -27,10 +28,15 @@ from backstay.config.objectives import promise_of
 from backstay.crypto import read_recipients
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
+from backstay.errors.findings import Finding
+from backstay.history.acceptance import Acceptance, decode_acceptances, is_accepted_elsewhere
 from backstay.history.key_loss import KeyCount
 from backstay.policy.three_two_one import CopyStorage
+from backstay.repository.notes.releases import read_releases
 from backstay.repository.record.entries import Promise
 from backstay.repository.repository import Documents, Repository
+from backstay.repository.retention.break_holds import LossFinding
+from backstay.resolve.accepted_loss import give_up, noted_on_host
 from backstay.resolve.hints import require_mounted
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
@@ -43,6 +49,8 @@ ConfiguredCopy: TypeAlias = RepositoryCopy | PlainCopy
 
 ATTEMPTS = 3
 LONGEST_PATIENCE_SECONDS = 60.0
+
+_ACCEPTED = "a person has accepted this loss while the repository was away"
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +94,7 @@ class Wiring:
             has_archive=cluster.tier.archive is not None,
             max_key_loss=cluster.max_key_loss,
             counts_elsewhere=partial(self._counts_elsewhere, cluster, promised_to(cluster), entry.name),
+            settle_accepted=partial(self._settle_accepted, cluster, entry),
             configured=None if configuration is None else configuration.clusters,
         )
 
@@ -161,6 +170,30 @@ class Wiring:
         jobs = {copy.name: partial(read, copy) for copy in self.copies(cluster, promise) if copy.name != own}
         for counts in ThreadedWorkers().work(jobs, promise.reach.total_seconds()).values():
             yield from counts if isinstance(counts, list) else ()
+
+    def _settle_accepted(self, cluster: Cluster, entry: RepositoryEntry, findings: Sequence[Finding]) -> list[Finding]:
+        losses = {one: one.kept for one in findings if isinstance(one, LossFinding) and one.kept is not None}
+        accepted, settled = self._acceptances(cluster, entry.name) if losses else set(), set[Finding]()
+        for finding, kept in losses.items():
+            if is_accepted_elsewhere(kept, accepted, cluster.max_key_loss):
+                with suppress(errors.BackstayError):  # the warning stays, for a person or the next backup
+                    give_up(kept, entry.location, self.access, _ACCEPTED, self.tools.clock.now(), keys=self.keys)
+                    settled.add(finding)
+        return [finding for finding in findings if finding not in settled]
+
+    def _acceptances(self, cluster: Cluster, own: str) -> set[Acceptance]:
+        """Those that this host remembers, and those in the other repositories that answer soon."""
+
+        def read(copy: RepositoryCopy) -> list[str]:
+            with copy.opened() as repository:
+                return [release.reason for release in read_releases(repository) if not release.compared_with]
+
+        promise, notes = promised_to(cluster), noted_on_host(self.access, cluster.name)
+        others = (copy for copy in self.copies(cluster, promise) if copy.name != own)
+        jobs = {copy.name: partial(read, copy) for copy in others if isinstance(copy, RepositoryCopy)}
+        for reasons in ThreadedWorkers().work(jobs, promise.reach.total_seconds()).values():
+            notes += reasons if isinstance(reasons, list) else ()
+        return decode_acceptances(notes, cluster.name)
 
     @contextmanager
     def _open_destination(self, location: str, retry_policy: RetryPolicy) -> Iterator[Destination]:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.errors.suggest import advice
 from backstay.repository.object_names import DESCRIPTION
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
@@ -19,8 +20,6 @@ from backstay.text.times import moment_text
 
 if TYPE_CHECKING:
     from backstay.snapshot.opened import Unpacking
-
-_MOST_NAMED = 5
 
 
 def is_folder(source: str | Path) -> bool:
@@ -94,10 +93,9 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
         + (f"; {counted(unread, 'other file')} not verified" if unread else ""),
         file=str(file.path),
     )
-    for other in passed_over[:_MOST_NAMED]:
-        reporter.warn(f"passed over {other.path} ({other.outcome.value}): {other.why}", file=str(other.path))
-    if len(passed_over) > _MOST_NAMED:
-        reporter.warn(f"passed over {counted(len(passed_over) - _MOST_NAMED, 'more bad file')}")
+    if passed_over:
+        skipped = counted(len(passed_over), "newer, bad file")
+        reporter.warn(advice("skipped {} (see `backstay verify {}`)", skipped, folder), file=str(passed_over[0].path))
     if wanted.end is not None and wanted.end <= file.changed <= file.time + CLOCK_SKEW:
         reporter.warn(f"{file.path} was last changed after `{at}`: the time in its name may be of another time zone")
     if file.outcome is Outcome.USABLE:

@@ -100,6 +100,17 @@ class StateSearch:
             self._unless_archive_is_locked(choice.likely)
         return choice
 
+    def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
+        """As `choose`, but the search ends at the newest stored state if that has `scope`: a copy undoes no old deletion."""
+        newest = self._open(self._newest, scope)
+        if not newest.has_scope():
+            return self.choose(scope, present)
+        found = list(accidents(self._after_end(newest, scope, partial(Losses.since_end, present=present))))
+        if not found:
+            return StateChoice(likely=replace(self.newest(), gap=self._gap_after(newest)))
+        passed_over = self._recent.passed_over(found, found[0].state_before, present, self._name_before)
+        return StateChoice(likely=replace(self._before(found[0]), passed_over=passed_over))
+
     def _newest_readable(self) -> WholeState:
         newest = self._newest
         return WholeState(at=self._name(newest, newest.revision), time=newest.time, backup_time=newest.point.time)
@@ -252,6 +263,7 @@ class StateSearch:
             time=time,
             backup_time=end.point.time,
             accident=str(accident),
+            accident_time=accident.time,
             earlier=self._earlier_changes(accident),
             recent_source=self._recent.source_of(first) if is_recent else "",
             gap=self._gap_after(first.losses) if first.is_in_gap else None,

@@ -1,7 +1,5 @@
 """The changes that no backup has: the history in the running etcd, and the snapshots in which `kube restore` has secured it.
 
-    STATE/kube-restore/etcd-<time>.db
-
 The API server compacts etcd's history every five minutes. So a restore saves a snapshot first, before it searches or asks.
 """
 
@@ -11,12 +9,12 @@ import logging
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable import LocalDisk, make_directories, translated
+from backstay.durable import LocalDisk
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.kube.cluster_uid import is_same_etcd
@@ -25,24 +23,30 @@ from backstay.kube.export.references import FIRST_NAMESPACE
 from backstay.kube.history.accidents import accidents
 from backstay.kube.history.losses import Losses, Present, Scope
 from backstay.kube.objects import Objects, Settings, open_objects
-from backstay.kube.restore.undo_file import RESTORE_DIRECTORY
 from backstay.kube.safe_access import text
 from backstay.resolve.clusters import host_root, listens, reach
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repository_names import configured_cluster
+from backstay.resolve.secured_history import (
+    RESTORE_DIRECTORY,
+    modification_time,
+    remove_expired,
+    secured_files,
+    store_secured,
+    with_secured_key,
+)
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.closeable import Closing
-from backstay.snapshot.save import save
 from backstay.snapshot.save.member_choice import running_source
+from backstay.snapshot.save.save import saved_without_name
 from backstay.sources.live import LiveSource
 from backstay.sources.open import LIVE, open_direct
 from backstay.sources.source import Source
 from backstay.telemetry import Reporter
 from backstay.text.values import Revision
 
-_KEPT_FOR = timedelta(days=7)
 _OTHER_CLUSTER = "the running etcd belongs to another cluster, or was restored"
 _log = logging.getLogger(__name__)
 
@@ -81,14 +85,13 @@ class RecentHistory(Closing):
         """Save a snapshot of the running etcd. After a failure, etcd itself is read."""
         if self._live is None:
             return
-        file = self.directory / f"etcd-{self._live.time:%Y%m%dT%H%M%S.%fZ}.db"
-        progress = reporter.watch()
+        progress, clock, scratch = reporter.watch(), SystemClock(), self._sources.access.scratch()
         try:
-            with translated(self.directory):
-                make_directories(LocalDisk(), self.directory, 0o700)
-            with running_source(self._options, clock=SystemClock(), with_others=False) as member:
-                save(file, member.source, progress=progress)
-            self.secured = file
+            with (
+                running_source(self._options, clock=clock, with_others=False) as member,
+                saved_without_name(scratch, member.source, disk=LocalDisk(), clock=clock, progress=progress) as saved,
+            ):
+                self.secured = store_secured(saved.path, self.directory, self._live.time)
         except errors.BackstayError as problem:
             progress.finish()
             reporter.warn(f"etcd's history could not be saved: {problem}")
@@ -97,16 +100,11 @@ class RecentHistory(Closing):
 
     def tidy(self, needed: Collection[str]) -> None:
         """Remove the old snapshots, and the new one if it has secured no deletion in any scope. The `needed` ones stay."""
-        if self.secured is None:
-            return
         with suppress(OSError, errors.BackstayError):
-            oldest = modification_time(self.secured) - _KEPT_FOR
-            if str(self.secured) not in needed and not self._has_secured_deletion():
+            if self.secured is not None and str(self.secured) not in needed and not self._has_secured_deletion():
                 self.secured.unlink()
                 self.secured = None
-            for file in self._files():
-                if str(file) not in needed and modification_time(file) < oldest:
-                    file.unlink()
+        remove_expired(self.directory, needed)
 
     def _has_secured_deletion(self) -> bool:
         for part in (part for part in self._snapshots if part.source == str(self.secured)):
@@ -177,17 +175,13 @@ class RecentHistory(Closing):
     @cached_property
     def _snapshots(self) -> list[HistoryPart]:
         found = []
-        for file in self._files():
+        for file in secured_files(self.directory):
             try:
-                found.append(self._open(str(file), open_direct(str(file)), modification_time(file)))
+                source = open_direct(str(file), unpacking=with_secured_key(self._sources.access.unpacking(), file))
+                found.append(self._open(str(file), source, modification_time(file)))
             except (errors.BackstayError, OSError) as problem:
                 _log.info("%s cannot be used: %s", file, problem)
         return found
-
-    def _files(self) -> list[Path]:
-        with suppress(OSError):
-            return sorted(self.directory.glob("etcd-*.db"), reverse=True)
-        return []
 
     def _open(self, name: str, source: Source, time: datetime) -> HistoryPart:
         self._opened.enter_context(source)
@@ -203,8 +197,3 @@ def sources_of_cluster(sources: Sources, source: str) -> Sources:
     if (cluster := configured_cluster(access.named, sources.cluster)) is not None:
         sources = replace(sources, connection=configured_connection(cluster, sources.connection, access.environment))
     return replace(sources, access=replace(sources.access, state_directory=access.state_directory))
-
-
-def modification_time(file: Path) -> datetime:
-    """When a snapshot was written. Raises `OSError`."""
-    return datetime.fromtimestamp(file.stat().st_mtime, UTC)

@@ -114,6 +114,7 @@ def state_after_file(
         time=None,
         backup_time=saved,
         accident=str(accident or ""),
+        accident_time=accident.time if accident else None,
         is_named=accident is not None and accident.is_named,
         newer=recent.lost_objects(accident.newer_versions() if accident else (), name),
         passed_over=recent.passed_over(found, accident.state_before if accident else file, present, name),

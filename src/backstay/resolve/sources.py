@@ -30,6 +30,7 @@ from backstay.resolve.default_repository import configured_repositories, is_back
 from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
+from backstay.resolve.secured_history import with_secured_key
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log
 from backstay.snapshot.opened.file_type import last_resort, other_copy
@@ -121,12 +122,13 @@ class Sources:
                     f"`{source}` is only etcd's database, and the write-ahead log may have newer writes: "
                     f"to read both, specify the data directory `{whole}`"
                 )
+            unpacking = self.access.unpacking(adopt_log=self.adopt_log, source_wal_dir=self.source_wal_dir)
             with (
                 local_snapshot(source, self.access, reporter.watch()) as path,
                 open_direct(
                     str(path) if is_address(source) else source,
                     connect=lambda: self.connect(reporter),
-                    unpacking=self.access.unpacking(adopt_log=self.adopt_log, source_wal_dir=self.source_wal_dir),
+                    unpacking=with_secured_key(unpacking, Path(source)),
                     in_part=self.in_part,
                 ) as opened,
             ):

@@ -8,7 +8,7 @@ observers. They know more or less, and all have the same rules.
 state           what an observer has found: members and sources
 table           `decide`
 verdicts        its results; `description` has a sentence for each
-way_back        the next step for one member, if the observer has not compared the backups
+member_recovery the next step for one member, if the observer has not compared the backups
 membership      which members serve together, and which hosts belong to the cluster
 network         which members only lack a connection to the others
 writes          who has acknowledged writes that others lack, and whether a break is open

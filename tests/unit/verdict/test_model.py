@@ -388,8 +388,8 @@ def test_the_model_produces_every_verdict_and_runs_every_statement(monkeypatch: 
     monkeypatch.setattr(sys.modules[__name__], "decide", noted)
 
     def missing() -> list[str]:
-        """`decide` does not call `way_back`, which the tests of doctor cover."""
-        return [line for line in coverage.missing if not line.startswith("way_back.py:")]
+        """`decide` does not call `member_recovery`, which the tests of doctor cover."""
+        return [line for line in coverage.missing if not line.startswith("member_recovery.py:")]
 
     with StatementCoverage(backstay.verdict) as coverage:
         for world in itertools.takewhile(lambda _: unseen or missing(), everything):

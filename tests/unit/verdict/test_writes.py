@@ -161,12 +161,13 @@ def test_a_choice_counts_values_and_not_the_revisions_at_which_they_were_written
     one, other = (
         Source.of_member(host, fingerprint(writes)) for host, writes in (("cp1", ("a", "b")), ("cp3", ("b", "c", "a")))
     )
-    assert [describe(source, (one, other)).rpartition(", ")[2] for source in (one, other)] == [
-        "only here: 0",
-        "only here: 1",
+    assert [describe(source, (one, other)).rpartition("; ")[2] for source in (one, other)] == [
+        "none only here",
+        "1 only here",
     ]
     one, other = replace(one, values=array("Q", [1, 2])), replace(other, values=array("Q", [1, 3, 4]))
-    assert describe(one, (one, other)).endswith("only here, or with another value: 1")
+    assert describe(one, (one, other)).endswith("; 1 only here, or with another value")
+    assert describe(replace(one, values=array("Q", [1])), (other,)).endswith("keys; the other choices have them all")
 
 
 @pytest.mark.parametrize("reads_sources", [False, True])

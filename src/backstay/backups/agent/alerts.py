@@ -94,7 +94,7 @@ BREAKS = Topic(
     ok="No backup of {} waits for your decision any more",
     ok_text="On {}, the data is back, or somebody has accepted its loss.\n",
 )
-_KEYS_GONE = replace(BREAKS, failing="Many keys of {} are gone", left_to_others=timedelta.max)
+_KEYS_GONE = replace(BREAKS, failing="Much was deleted in {}", left_to_others=timedelta.max)
 """Takes the place of `BREAKS` while there is only a suspicion."""
 ARCHIVE = Topic(
     name="BackstayArchiveFailed",

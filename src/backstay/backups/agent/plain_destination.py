@@ -163,7 +163,8 @@ class OpenPlainCopy:
         for former in self._under_former_names():
             compare_renamed(self._destination, former, saved)
         gaps = gap_findings(examine(self._destination, self._cluster), copy.name, self._cluster, self._remembered())
-        findings = (*with_evidence(self.breaks(), broken), *assessed.findings, *gaps, *vanished)
+        losses = copy.settings.settle_accepted((*with_evidence(self.breaks(), broken), *gaps))
+        findings = (*losses, *assessed.findings, *vanished)
         return Stored(parcel.record.file, parcel.record.size, findings=findings, needs_check=bool(vanished))
 
     def _stale_file_at(self, revision: int) -> str:

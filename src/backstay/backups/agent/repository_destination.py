@@ -187,7 +187,7 @@ class OpenRepositoryCopy:
             point=report.point.manifest.id,
             bytes=report.point.new_bytes,
             note=note,
-            findings=(*report.findings, *breaks, *self._gaps()),
+            findings=(*report.findings, *self._copy.settings.settle_accepted((*breaks, *self._gaps()))),
             needs_check=self._has_reported_damage(),
         )
 

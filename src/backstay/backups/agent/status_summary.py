@@ -52,7 +52,7 @@ def summary(status: ClusterStatus) -> str:
     if event := next((event for event in status.events if worst in event.kept), None):
         return event.what(with_names=False)
     if isinstance(worst, Suspicion):
-        return "many keys are gone"
+        return "much was deleted"
     if worst.code == verdict.RPO_BREACHED.code and status.newest is not None:
         is_today = status.newest.date() == status.now.date()
         return f"no backup since {(moment_text if is_today else day_text)(status.newest, status.now)}"

@@ -251,7 +251,13 @@ def _commit(
     seconds = clock.monotonic() - began
     recoveries = recovery_entries(repository, committed.manifest, fingerprint, remembered)
     record_backup(
-        repository, committed.manifest, key, seconds=seconds, keys=fingerprint.counted_keys, others=recoveries
+        repository,
+        committed.manifest,
+        key,
+        seconds=seconds,
+        keys=fingerprint.counted_keys,
+        revision=fingerprint.revision,
+        others=recoveries,
     )
     return BackupReport(committed, seconds, findings, comparer.broken)
 

@@ -16,7 +16,7 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.break_holds import ALL_BACK, MOSTLY_BACK, open_breaks, same_holds
 from backstay.repository.retention.holds import Hold, put_hold, release_hold
 
-_RESTORED = "the keys that were deleted after this backup are back; Pods and Jobs were not compared"
+_RESTORED = "the keys that were deleted after this backup are back"
 
 
 def settle_deletions(

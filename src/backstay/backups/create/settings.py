@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Sequence
 from datetime import datetime
 from pathlib import Path
 
@@ -39,6 +39,8 @@ class BackupSettings:
     max_key_loss: float = MAX_KEY_LOSS
     counts_elsewhere: CountsSince = lambda _: ()
     """The counts of keys in the other copies of the cluster."""
+    settle_accepted: Callable[[Sequence[Finding]], Sequence[Finding]] = lambda findings: findings
+    """Ends those of a copy's losses that a person has accepted while the copy was away. Returns the other findings."""
     configured: Collection[str] | None = None
     """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
 

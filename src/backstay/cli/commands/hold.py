@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -30,6 +31,7 @@ from backstay.repository.retention.break_holds import same_holds
 from backstay.repository.retention.holds import LONGEST_REASON, Hold, put_hold, read_holds, release_hold
 from backstay.resolve.repositories import Access
 from backstay.resolve.retention_policy import with_entry_of
+from backstay.text.times import moment_text
 
 if TYPE_CHECKING:
     from backstay.backups.agent.status import ClusterStatus
@@ -189,7 +191,7 @@ def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str,
 
 
 def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason: str) -> int:
-    from backstay.resolve.accepted_loss import choose_event, give_up
+    from backstay.resolve.accepted_loss import choose_event, encode_for_other_places, give_up, remember_on_host
 
     statuses, access = _read_statuses(call, cluster)
     unread = [(copy.name, copy.failure) for status in statuses for copy in status.copies if copy.failure is not None]
@@ -198,13 +200,16 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
     status, event = choose_event(statuses, at)
     locations = {copy.name: copy.location for copy in status.copies}
     failures = {name: problem for name, problem in unread if name in locations}
+    note = "" if call.dry_run else encode_for_other_places(status, event)
     for finding, kept in () if call.dry_run else event.kept.items():
         try:
-            give_up(kept, locations[finding.subject], access, reason, call.now())
+            give_up(kept, locations[finding.subject], access, reason, call.now(), note=note)
         except errors.BackstayError as problem:
             failures[finding.subject] = problem
     if not (done := [place for place in event.places if place not in failures]):
         raise failures[event.places[0]]
+    if note:
+        remember_on_host(access, status.cluster, note)
     word, sentence = "Would accept" if call.dry_run else "Accepted", event.sentence(status.now)
     call.show(
         {
@@ -216,10 +221,8 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
         },
         lambda: wrapped_lines(f"{word}: {sentence}.\nIn {' and '.join(done)}, this no longer protects a backup."),
     )
-    for name in sorted(locations.keys() - {*event.places, *failures}):
-        call.reporting.note(f"{name} has no such hold; if it has missed a backup, it may still report this loss")
     for name, failure in failures.items():
-        call.reporting.warn(f"{name} was not changed, so repeat the command later: {failure}", code=failure.kind.code)
+        call.reporting.warn(f"{name} was not changed; its next backup tries again: {failure}", code=failure.kind.code)
     return ExitStatus.WARNINGS if failures else ExitStatus.OK
 
 
@@ -260,11 +263,21 @@ def _remove_by_id(call: RepositoryCall, hold: str, reason: str) -> None:
             for other in same_holds(ended, every):
                 release_hold(opened, other, reason, key, now=now, entropy=os.urandom)
             ended = release_hold(opened, ended, reason, key, now=now, entropy=os.urandom)
-    word = "Would release" if call.dry_run else "Released"
+        lines = list(_without_hold(opened, ended, every, now, is_dry_run=call.dry_run))
     call.show(
-        {**_hold_plain(ended, now), "changed": not call.dry_run},
-        lambda: f"{word} {ended.id}: {', '.join(ended.points)}",
+        {**_hold_plain(ended, now), "changed": not call.dry_run}, lambda: "\n".join(lines) or "The hold has ended."
     )
+
+
+def _without_hold(
+    repository: Repository, ended: Hold, every: Sequence[Hold], now: datetime, *, is_dry_run: bool
+) -> Iterator[str]:
+    """What becomes of each backup of the hold that has `ended`."""
+    gone = {hold.id for hold in (ended, *same_holds(ended, every))}
+    held = {point for hold in every if hold.id not in gone and hold.is_active(now) for point in hold.points}
+    for point in (point for point in read_catalogue(repository).points if point.id in ended.points):
+        fate = "still has another hold" if point.id in held else "could then expire" if is_dry_run else "may expire now"
+        yield f"The backup of {moment_text(point.time, now)} UTC {fate}."
 
 
 def _release_backup(call: RepositoryCall, repository: Repository, name: str, reason: str) -> None:
@@ -289,10 +302,10 @@ def _release_backup(call: RepositoryCall, repository: Repository, name: str, rea
             key = call.state(repository).maintaining_key()
             require_maintainer(repository, key)
             put_release(repository, Release(now, (name,), reason=reason), key, os.urandom)
-        word = "Would release" if call.dry_run else "Released"
+        fate = "could then expire" if call.dry_run else "may expire now"
         call.show(
             {"id": name, "points": [name], "reason": reason, "active": False, "changed": not call.dry_run},
-            lambda: f"{word} {name}; the rules of retention decide when it expires",
+            lambda: f"The backup of {moment_text(point.time, now)} UTC {fate}.",
         )
         return
     raise errors.USAGE.error(f"`{name}` cannot be released", where=call.location, why=why, next_step=next_step)

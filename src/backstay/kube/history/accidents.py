@@ -13,6 +13,8 @@ It has only the last edit of each object.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from datetime import datetime
 from typing import NamedTuple
 
 from backstay.kube.compare import Change
@@ -21,7 +23,9 @@ from backstay.kube.helm import revision_of
 from backstay.kube.history.edits import may_be_restore
 from backstay.kube.history.losses import Horizon, Loss
 from backstay.kube.objects import Objects
+from backstay.kube.safe_access import text
 from backstay.text.plural import counted
+from backstay.text.values import Revision
 
 
 class EarlierChanges(NamedTuple):
@@ -49,9 +53,23 @@ class Accident:
         self._add(last)
 
     def __str__(self) -> str:
-        others = len(self._keys) - 1
-        more = f", in an accident with {counted(others, 'more object')}" if others else ""
-        return f"{self.first.object.identity} was {self.first.change.value}{more}"
+        identity, others = self.first.object.identity, len(self._keys) - 1
+        name = "/".join(filter(None, (identity.namespace, identity.name)))
+        more = f" with {counted(others, 'more object')}" if others else ""
+        return f"{identity.kind.lower() or identity.resource} {name} was {self.first.change.value}{more}"
+
+    @property
+    def time(self) -> datetime | None:
+        """When it began, if the archive or a Terminating namespace tells that."""
+        first = self.first
+        if first.is_in_gap:
+            return None
+        if first.time is not None or first.object.identity.kind != "Namespace":
+            return first.time
+        after = first.losses.objects.at(Revision(first.revision + 1)).read(first.object.key)
+        with suppress(ValueError):
+            return datetime.fromisoformat(text(after and after.json, "metadata", "deletionTimestamp"))
+        return None
 
     @property
     def may_be_restore(self) -> bool:

@@ -36,6 +36,7 @@ class WholeState:
     time: datetime | None
     backup_time: datetime
     accident: str = ""
+    accident_time: datetime | None = None
     is_named: bool = False
     """Whether the accident has hit an object that the user has named. Set only for files."""
     file: str = ""

@@ -22,9 +22,6 @@ from backstay.kube.values import JsonObject
 from backstay.sources.open import open_direct
 from backstay.sources.selection import Selection
 
-RESTORE_DIRECTORY = "kube-restore"
-"""The folder of the state directory in which restores keep their files. The name of an undo file is its time."""
-
 
 def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk: Disk) -> None:
     """Write `file`, which only its owner can read. Raises the errors of `durable_file`."""
@@ -46,7 +43,7 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
 
 
 def replaced_versions(directory: Path) -> set[tuple[str, str]]:
-    """The uid and the resourceVersion of each object in the readable undo files of `directory`."""
+    """The uid and the resourceVersion of each object in the readable undo files of `directory`. Their names are their times."""
     found = set()
     with suppress(BackstayError, OSError, ValueError):
         for file in sorted(directory.glob("[0-9]*.db"), reverse=True):

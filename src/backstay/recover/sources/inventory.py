@@ -23,6 +23,7 @@ from backstay.recover.sources.rows import options_of, row_of
 from backstay.recover.sources.unread_storage import UnreadStorage
 from backstay.sources import Selection
 from backstay.sources.stored import StoredSource
+from backstay.text.plural import counted
 from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
 
 
@@ -118,12 +119,13 @@ def describe(source: Source, among: Iterable[Source]) -> str:
     if source.state is not None:
         state = source.fingerprint
         others = [other for other in among if other is not source and other.state is not None]
-        parts += [f"revision {state.revision}", f"keys: {state.key_count}" if state.key_count is not None else ""]
+        keys = "" if state.key_count is None else counted(state.key_count, "key")
         if source.values is not None and all(other.values is not None for other in others):
-            only = set(source.values).difference(*(other.values or () for other in others))
-            parts.append(f"only here, or with another value: {len(only)}")
+            only = len(set(source.values).difference(*(other.values or () for other in others)))
+            keys += f"; {only} only here, or with another value" if only else "; the other choices have them all"
         elif (count := unique_keys(state, (other.fingerprint for other in others))) is not None:
-            parts.append(f"only here: {count}")
+            keys += f"; {count or 'none'} only here"
+        parts += [f"revision {state.revision}", keys.removeprefix("; ")]
     return f"{name_with_host(source)}: {', '.join(filter(None, [*parts, source.problem]))}"
 
 

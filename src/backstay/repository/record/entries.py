@@ -23,6 +23,9 @@ RETIRED = "retired"
 """The result of the verdict with which the promise to a cluster ends. For a renamed cluster, `subject` is its new name."""
 _KEYS = re.compile(r"([0-9]{1,18}) keys")
 """Earlier releases refuse an unknown field, so a backup has its number of keys in the field `level`."""
+_REVISION = "revision"
+"""For the same reason, a backup has its revision as the `cause` of this code in the field `troubles`."""
+_NUMBER = re.compile(r"[0-9]{1,19}")
 _LARGEST = 1 << 36
 """The limit of a duration, so that it can be added to any time of today."""
 
@@ -80,6 +83,8 @@ class Entry:
     """
     keys: int | None = None
     """Of a backup: how many of its keys count for `max_key_loss`."""
+    revision: int | None = None
+    """Of a backup: etcd's revision. It shows a host without a key or a memory that etcd has gone back."""
     made: datetime | None = None
     """Of a deletion: the time of the deleted backup. Of a recovery: that of the last discarded write, if it is known."""
     promise: Promise | None = None
@@ -93,6 +98,7 @@ def retirement(time: datetime, new_name: str = "") -> Entry:
 
 def encode_entry(entry: Entry) -> dict[str, Any]:
     """The fields of an entry. Empty ones are left out."""
+    revision = () if entry.revision is None else (RecordedTrouble(code=_REVISION, cause=str(entry.revision)),)
     fields = {
         "kind": entry.kind.value,
         "time": time_text(entry.time),
@@ -107,7 +113,7 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
         "promise": entry.promise and _encode_promise(entry.promise),
         "troubles": [
             _filled({"code": trouble.code, "repository": trouble.repository, "cause": trouble.cause})
-            for trouble in entry.troubles
+            for trouble in (*entry.troubles, *revision)
         ],
     }
     return _filled(fields)
@@ -117,6 +123,8 @@ def decode_entry(fields: Fields) -> Entry:
     """Raises `OBJECT_DAMAGED`, and `REPOSITORY_NEWER` for an unknown field."""
     level = _optional_text(fields, "level")
     keys = _KEYS.fullmatch(level)
+    troubles = tuple(map(_decode_trouble, fields.objects("troubles"))) if fields.has("troubles") else ()
+    revisions = {one: int(one.cause) for one in troubles if one.code == _REVISION and _NUMBER.fullmatch(one.cause)}
     entry = Entry(
         kind=Kind(fields.text("kind", _KINDS)),
         time=fields.time("time"),
@@ -130,7 +138,8 @@ def decode_entry(fields: Fields) -> Entry:
         previous=fields.time("previous") if fields.has("previous") else None,
         made=fields.time("made") if fields.has("made") else None,
         promise=_decode_promise(fields.object("promise")) if fields.has("promise") else None,
-        troubles=tuple(map(_decode_trouble, fields.objects("troubles"))) if fields.has("troubles") else (),
+        revision=next(iter(revisions.values()), None),
+        troubles=tuple(one for one in troubles if one not in revisions),
     )
     fields.finish()
     return entry

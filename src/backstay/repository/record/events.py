@@ -33,6 +33,7 @@ def record_backup(
     *,
     seconds: float,
     keys: int | None = None,
+    revision: int | None = None,
     others: Iterable[Entry] = (),
 ) -> None:
     """Record a new backup with its number of counted `keys`, and the `others` that it has brought to light."""
@@ -45,6 +46,7 @@ def record_backup(
         milliseconds=round(seconds * 1000),
         previous=previous if isinstance(previous, datetime) else None,
         keys=keys,
+        revision=None if backup.assessment.is_stale else revision,
     )
     record(repository, backup.cluster, [*others, entry], key)
 

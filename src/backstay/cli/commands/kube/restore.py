@@ -27,7 +27,7 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
 from backstay.errors import ExitStatus
 from backstay.errors.known_values import current_shell
-from backstay.errors.suggest import OWN, Command, fragment, options, suggest
+from backstay.errors.suggest import NO_COMMAND, OWN, Command, fragment, options, suggest
 from backstay.resolve.host_root import host_root
 from backstay.text.values import duration_seconds
 
@@ -151,7 +151,7 @@ def command(
     from backstay.kube.restore.restore import Restore
     from backstay.kube.restore.selection import Wanted
     from backstay.kube.restore.steps import Action
-    from backstay.kube.restore.undo_file import RESTORE_DIRECTORY
+    from backstay.resolve.secured_history import RESTORE_DIRECTORY
 
     try:
         labels = read_label_selector(selector) if selector else None
@@ -175,13 +175,16 @@ def command(
         served.require_cluster()
         living = Living(api, served, namespace)
         target = _cluster_options(kubeconfig, "--context", context)
-        typed, finder = kube, StateFinder(call, kube, source, target)
+        as_copy = (
+            fragment(" -n {} --to-namespace {}", namespace, to_namespace) if namespace and to_namespace else NO_COMMAND
+        )
+        typed, finder = kube, StateFinder(call, kube, source, target, as_copy)
         if missing_in is not None:
             choice = finder.as_typed()
         elif into_other_cluster:
             choice = finder.newest()
         elif to_namespace is not None:
-            choice = finder.for_copy(living.present)
+            choice = finder.for_restore(Scope(namespace=namespace), living.present)
         else:
             scope = Scope(
                 requests=requests_of(words),

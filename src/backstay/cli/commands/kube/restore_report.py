@@ -13,9 +13,7 @@ from backstay.cli.output.tables import printable
 from backstay.kube.compare import MISSING, FieldChange
 from backstay.kube.disks import claim_named_by
 from backstay.kube.export import Left
-from backstay.kube.export.creators import Creator
 from backstay.kube.gitops import gitops_tool
-from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.other_losses import summary
@@ -25,16 +23,6 @@ from backstay.kube.restore.volumes import Fate
 from backstay.kube.safe_access import text
 from backstay.text.plural import counted, plural
 
-_ROLES = ("role or binding", "roles or bindings")
-_WORKLOADS, _REVISIONS = ("workload", "workloads"), ("rollout revision", "rollout revisions")
-_CUSTOM = ("custom object", "custom objects")
-_GROUPS = {
-    "customresourcedefinitions": ("definition", "definitions"), "persistentvolumes": ("volume", "volumes"),
-    "persistentvolumeclaims": ("claim", "claims"), "serviceaccounts": ("account", "accounts"),
-    **dict.fromkeys(("roles", "rolebindings", "clusterroles", "clusterrolebindings"), _ROLES),
-    **dict.fromkeys(("pods", "replicationcontrollers"), _WORKLOADS),
-}  # fmt: skip
-"""Other types have the names that kubectl gives them."""
 _MOST_NAMED, _MOST_LISTED = 10, 50
 _OLD_CLUSTER = "The old cluster must no longer use these disks: two clusters that write to one disk destroy its data."
 _UNRETAINED = (
@@ -48,7 +36,7 @@ def plan_text(plan: Plan) -> str:
     create = list(plan.of(Action.CREATE))
     lines = []
     if create:
-        lines += [f"CREATE  {_counted(create)}", "        (--dry-run -o json lists them)"]
+        lines += [f"CREATE  {counted(len(create), 'object')}", *_by_kind(create)]
     if needed := [_title(step) for step in create if step.is_dependency]:
         lines.append(f"NEEDED  {_named(needed)}: not selected, but the selected objects need them")
     if finished := list(plan.of(Action.FINISH)):
@@ -293,20 +281,15 @@ def _field(field: FieldChange) -> Plain:
     return {"path": field.path, **{name: value for name, value in values if value is not MISSING}}
 
 
-def _counted(steps: Iterable[Step]) -> str:
-    return ", ".join(counted(count, *words) for words, count in Counter(map(_group, steps)).items())
-
-
-def _group(step: Step) -> tuple[str, str]:
-    """What the plan calls one object like this, and several."""
-    identity = step.identity
-    if not is_of_kubernetes(identity.group):
-        return _CUSTOM
-    if step.creator is Creator.HISTORY:
-        return _REVISIONS
-    if identity.group in ("apps", "batch"):
-        return _WORKLOADS
-    return _GROUPS.get(identity.resource) or (identity.kind.lower(), identity.resource)
+def _by_kind(steps: Sequence[Step]) -> Iterator[str]:
+    """A line for each kind. Names have their namespace if there are several."""
+    is_mixed = len({step.identity.namespace for step in steps} - {""}) > 1
+    kinds: dict[str, list[str]] = {}
+    for identity in (step.identity for step in steps):
+        name = f"{identity.namespace}/{identity.name}" if is_mixed and identity.namespace else identity.name
+        kinds.setdefault(printable(identity.kind or identity.resource), []).append(name)
+    width = max(map(len, kinds))
+    yield from (f"  {kind:{width}}  {_named(names)}" for kind, names in kinds.items())
 
 
 def _differing(steps: Sequence[Step]) -> Iterator[str]:

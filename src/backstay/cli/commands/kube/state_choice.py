@@ -21,16 +21,18 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import printable
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, arguments, fragment, options, suggest
-from backstay.kube.history.losses import Present, Scope
+from backstay.kube.history.losses import Losses, Present, Scope
 from backstay.kube.history.whole_state import Gap, LostObjects, WholeState
 from backstay.kube.restore.other_losses import naming, summary
 from backstay.resolve.folders import is_folder, older_snapshots
 from backstay.resolve.last_whole_state import StateChoice, StateSearch, state_search
 from backstay.resolve.point_in_time import file_of_opened, is_live, names_revision
-from backstay.resolve.recent_history import RecentHistory, modification_time, sources_of_cluster
+from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
 from backstay.resolve.recent_losses import state_after_file
+from backstay.resolve.secured_history import KEPT_FOR, modification_time
 from backstay.resolve.sources import find_repository
 from backstay.sources.open import LIVE
+from backstay.telemetry.details import tell_detail
 from backstay.text.times import moment_text
 from backstay.text.values import span_text
 
@@ -50,9 +52,20 @@ class ChosenState:
 
 
 class StateFinder:
-    """Chooses a state of `source`. `cluster_options` make another `kube restore` reach the same cluster."""
+    """Chooses a state of `source`.
 
-    def __init__(self, call: Call, kube: KubeSettings, source: str, cluster_options: Command = NO_COMMAND) -> None:
+    `cluster_options` make another `kube restore` reach the same cluster. `copy_options` are -n and --to-namespace, for a copy.
+    """
+
+    def __init__(
+        self,
+        call: Call,
+        kube: KubeSettings,
+        source: str,
+        cluster_options: Command = NO_COMMAND,
+        copy_options: Command = NO_COMMAND,
+    ) -> None:
+        self._copy_options = copy_options
         self._call, self._source, self._cluster_options = call, source, cluster_options
         self.kube = replace(kube, sources=sources_of_cluster(kube.sources, source))
         repository = find_repository(source, kube.sources.access)
@@ -70,22 +83,6 @@ class StateFinder:
             return self.as_typed()
         with self._history(None) as history, self._search(history) as search:
             return self._use(search.newest())
-
-    def for_copy(self, present: Present) -> ChosenState:
-        """As `newest`. People look at a copy before they restore, so etcd's history is secured for that restore."""
-        if not self.has_choice:
-            return self.as_typed()
-        with self._secured_history(present) as history:
-            history.tidy(())
-            if self._is_folder:
-                with self.kube.open(self._source, self._call.reporting) as objects:
-                    file = file_of_opened(objects)
-                state = WholeState(at="", time=None, backup_time=_saved_time(file), file=str(file))
-            else:
-                with self._search(history) as search:
-                    state = search.newest()
-        gap = Gap(since=state.time or state.backup_time, why="a copy reads only the backups")
-        return self._use(replace(state, gap=gap))
 
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
         """The state before the last accident in `scope`, for a command that only reads."""
@@ -129,7 +126,7 @@ class StateFinder:
             finally:
                 if history.secured is not None:
                     self._call.reporting.note(
-                        f"etcd's history is saved in {history.secured}, without encryption; remove it when all is well"
+                        f"etcd's history is saved for {span_text(KEPT_FOR)}, or until this host restarts"
                     )
 
     def _search(self, history: RecentHistory) -> AbstractContextManager[StateSearch]:
@@ -141,7 +138,7 @@ class StateFinder:
             choice = self._choose_file(history, scope, present)
         else:
             with self._search(history) as search, self._call.reporting.waiting(_SEARCHING):
-                choice = search.choose(scope, present)
+                choice = (search.choose_for_copy if self._copy_options else search.choose)(scope, present)
         if LIVE in _recent_sources(choice):
             self._warn_of_expiry()
         return choice
@@ -157,7 +154,7 @@ class StateFinder:
                 return replace(state, file=str(file)), str(objects.revision)
 
         newest, newest_revision = state_of(self.kube, self._source)
-        if newest.accident or newest.passed_over:
+        if newest.accident or newest.passed_over or (self._copy_options and self._file_has(newest.file, scope)):
             return StateChoice(likely=newest)
         of_files, until = replace(self.kube, sources=replace(sources, cluster="")), newest.backup_time
         for file in older_snapshots(self._source, sources.access.unpacking(), reporting, cluster=sources.cluster):
@@ -169,6 +166,11 @@ class StateFinder:
                 return StateChoice(likely=state, alternatives=() if state.is_named else both)
             until = state.backup_time
         return StateChoice(likely=newest)
+
+    def _file_has(self, file: str, scope: Scope) -> bool:
+        of_file = replace(self.kube, sources=replace(self.kube.sources, cluster=""))
+        with of_file.open(file, self._call.reporting) as objects:
+            return Losses(objects, scope).has_scope()
 
     def _warn_of_expiry(self) -> None:
         if self._is_folder:
@@ -189,7 +191,8 @@ class StateFinder:
         if self._is_folder:
             source, sources = state.recent_source or backup, replace(sources, cluster="")
         if state.at:
-            reporting.note(f"using {_describe(state)}")
+            reporting.note(f"using {_in_short(state, now)}")
+            tell_detail(f"that is {_describe(state)}")
         warnings = list(self._lacks(state, backup))
         gap: Plain = None
         if state.gap is not None:
@@ -204,10 +207,16 @@ class StateFinder:
         return ChosenState(source=source, kube=kube, found=state, warnings=tuple(warnings), gap=gap)
 
     def _lacks(self, state: WholeState, backup: str) -> Iterator[str]:
+        def selection(lost: LostObjects) -> list[str]:
+            if not self._copy_options:
+                return naming(lost.objects)
+            identities = (obj.identity for obj in lost.objects)
+            return [f"{identity.group_resource}/{identity.name}" for identity in identities if identity.namespace]
+
         def restoring(lost: LostObjects) -> Command:
             source = lost.recent_source if self._is_folder and lost.recent_source else backup
             restore = restore_command(source, lost.at, needs_etcd=True)
-            return fragment("{}{} {}", restore, self._cluster_options, arguments(naming(lost.objects)))
+            return fragment("{}{}{} {}", restore, self._cluster_options, self._copy_options, arguments(selection(lost)))
 
         for earlier in state.passed_over:
             names = printable(summary(earlier.objects)) + " (later changes may be missing)" * earlier.is_before_gap
@@ -215,7 +224,7 @@ class StateFinder:
                 "an earlier deletion has taken {}; if that was not intended, run `{}`", names, restoring(earlier)
             )
         if (lost := state.newer) and lost.objects:
-            command = fragment("{}{}", restoring(lost), options("--overwrite", naming(lost.objects)))
+            command = fragment("{}{}", restoring(lost), options("--overwrite", selection(lost)))
             names = printable(summary(lost.objects))
             yield advice("this state lacks the last version of {}; to get it, run `{}` afterwards", names, command)
 
@@ -278,6 +287,19 @@ def _question(choice: StateChoice) -> str:
 def _warn_if_unsearched(choice: StateChoice, reporting: Reporting) -> None:
     if choice.unsearched:
         reporting.warn(f"older backups could not be searched for other versions of these objects: {choice.unsearched}")
+
+
+def _in_short(state: WholeState, now: datetime) -> str:
+    if state.accident and not state.gap:
+        when = f" ({moment_text(state.accident_time, now)} UTC)" if state.accident_time else ""
+        return printable(f"the state just before {state.accident}{when}")
+    if state.time is not None:
+        place = f"the archive at {moment_text(state.time, now, seconds=True)} UTC"
+    else:
+        place = (
+            "etcd's own history" if state.recent_source else f"the backup of {moment_text(state.backup_time, now)} UTC"
+        )
+    return printable(f"{place}: the last stored state before {state.accident}") if state.accident else place
 
 
 def _describe(state: WholeState) -> str:

@@ -10,7 +10,7 @@ from backstay.verdict.state import ClusterState, MemberState
 from backstay.verdict.writes import have_data, serving_rival
 
 
-class WayBack(Enum):
+class MemberRecovery(Enum):
     """The next step. With the last four, no other member serves."""
 
     CHOOSE_SIDE = auto()
@@ -22,21 +22,21 @@ class WayBack(Enum):
     JOIN_AFTER_ELECTION = auto()
 
 
-def way_back(state: ClusterState, peers: Collection[str]) -> tuple[WayBack, MemberState]:
+def choose_member_recovery(state: ClusterState, peers: Collection[str]) -> tuple[MemberRecovery, MemberState]:
     """The way for the first member of `state`, and the member that it concerns. `peers` name the others that it knows."""
     own = state.members[0]
     if (rival := serving_rival(state, own)) is not None:
-        return WayBack.CHOOSE_SIDE, rival
+        return MemberRecovery.CHOOSE_SIDE, rival
     if own.serves_with_others:
-        return WayBack.REVERT_CLUSTER, own
+        return MemberRecovery.REVERT_CLUSTER, own
     if serving_without(own, state.members):
-        return WayBack.REPLACE_EMPTIED_MEMBERS, own
+        return MemberRecovery.REPLACE_EMPTIED_MEMBERS, own
     if not peers:
-        return WayBack.RESTORE_ONLY_MEMBER, own
+        return MemberRecovery.RESTORE_ONLY_MEMBER, own
     others = tuple(member for member in state.members[1:] if member.name in peers)
     if others and have_data(others) and not own.serves:
         if is_majority(others):
-            return WayBack.JOIN_AFTER_ELECTION, others[0]
+            return MemberRecovery.JOIN_AFTER_ELECTION, others[0]
         if len(others) == 1:
-            return WayBack.CONTINUE_ON_OTHER, others[0]
-    return WayBack.FIND_OTHERS, own
+            return MemberRecovery.CONTINUE_ON_OTHER, others[0]
+    return MemberRecovery.FIND_OTHERS, own
