@@ -569,6 +569,17 @@ def test_a_helm_release_goes_back_whole_or_not_at_all(
     assert server.find("secret", "sh.helm.release.v1.app.v2", "shop") is server.find("svc", "debug", "shop") is None
 
 
+def test_the_deleted_newest_record_of_a_helm_release_comes_back(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
+) -> None:
+    old, new = (made("ConfigMap", "settings", data={"v": value}, metadata=OF_HELM) for value in ("old", "new"))
+    rest = (SHOP, new, helm_record(1, "superseded", old))
+    source = backup(tmp_path, ROOT, *rest, helm_record(2, "deployed", new))
+    put_all(etcd, *rest)
+    assert restore(server, source, "-n", "shop", "-y", "secret/sh.helm.release.v1.app.v2") == 0
+    assert server.find("secret", "sh.helm.release.v1.app.v2", "shop")
+
+
 def test_an_object_that_a_helm_upgrade_has_removed_is_left_to_the_advised_rollback(
     server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

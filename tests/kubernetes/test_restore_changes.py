@@ -76,7 +76,8 @@ class Team:
         return "edited" in self.read(name)["metadata"].get("labels", {})
 
     def back_up(self) -> None:
-        assert self._run("backup", self._directory / "near", *self._connection) == 0, self.said
+        keys = ("--with-companions", self.kubeconfig.with_name("encryption.json"))
+        assert self._run("backup", self._directory / "near", *keys, *self._connection) == 0, self.said
 
     def restore(self, *words: str, decrypts: bool = True) -> int:
         keys = ["--encryption-config", self.kubeconfig.with_name("encryption.json")] if decrypts else []

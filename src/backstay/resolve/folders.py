@@ -15,6 +15,7 @@ from backstay.errors.suggest import advice
 from backstay.repository.object_names import DESCRIPTION
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
+from backstay.telemetry.details import tell_detail
 from backstay.text.plural import counted
 from backstay.text.times import moment_text
 
@@ -93,6 +94,8 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
         + (f"; {counted(unread, 'other file')} not verified" if unread else ""),
         file=str(file.path),
     )
+    for other in passed_over:
+        tell_detail(f"{other.path} is {other.outcome.value}: {other.why}")
     if passed_over:
         skipped = counted(len(passed_over), "newer, bad file")
         reporter.warn(advice("skipped {} (see `backstay verify {}`)", skipped, folder), file=str(passed_over[0].path))

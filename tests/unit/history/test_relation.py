@@ -197,7 +197,7 @@ def test_the_golden_files_are_written_and_read(take: Take, tmp_path: Path) -> No
 
 def test_the_golden_deletion_is_written_and_read_and_a_damaged_one_is_missing(tmp_path: Path) -> None:
     names = (b"example.com/widgets/shop/a", b"namespaces/shop", b"pods/shop/web", b"services/specs/shop/web")
-    before = KeyTable.of((b"/registry/" + name, 2, 2, 1, 0, None) for name in names)
+    before = KeyTable.of(((b"/registry/" + name, 2, 2, 1, 0, None) for name in names), lambda _: True)
     followed, files = (
         find_deletion("5d1c-2", before, KeyTable(), is_reported=True),
         DeletionFiles(tmp_path, LocalDisk()),

@@ -53,10 +53,12 @@ class Accident:
         self._add(last)
 
     def __str__(self) -> str:
-        identity, others = self.first.object.identity, len(self._keys) - 1
+        namespaces = (loss for loss in self.deletions.values() if loss.object.identity.kind == "Namespace")
+        main = min(namespaces, key=lambda loss: loss.revision, default=self.first)
+        identity, others = main.object.identity, len(self._keys) - 1
         name = "/".join(filter(None, (identity.namespace, identity.name)))
         more = f" with {counted(others, 'more object')}" if others else ""
-        return f"{identity.kind.lower() or identity.resource} {name} was {self.first.change.value}{more}"
+        return f"{identity.kind.lower() or identity.resource} {name} was {main.change.value}{more}"
 
     @property
     def time(self) -> datetime | None:

@@ -43,8 +43,8 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
             if any(step.action is Action.OVERWRITE for step in steps) or any(addition.is_pruned for addition in added):
                 raise
             continue
-        if not present or (stored and stored[-1].get("data") == present[-1].get("data")):
-            continue
+        if not present or any(record.get("data") == present[-1].get("data") for record in stored):
+            continue  # Helm has done nothing since the backup; at most, newer records were deleted
         name = f"the Helm release {release.name} in {release.namespace}"
         if is_excerpt(objects):  # it has only the records that a restore has replaced
             has_moved_on = bool(stored) and revision_of(present[-1]) >= revision_of(stored[-1])
