@@ -4,38 +4,31 @@
 ...
 <!-- /server -->
 
-The manual has the three main tables about backups and recoveries, and bench/results.md the others. Each page names one version and
-one machine, and has only tables that were measured with them.
+The manual has the main tables about backups and recoveries, and bench/results.md the others. Each page names one version and
+one machine. A table that was measured with others names them itself.
 """
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 from bench import surroundings
 
 _HERE = Path(__file__).resolve().parent
 MANUAL, RESULTS = _HERE.parent / "docs" / "performance.md", _HERE / "results.md"
-IN_MANUAL = ("outage", "backups", "kubernetes_repository")
-_SETUP = re.compile(r"^Measured with .*$", re.MULTILINE)
-_SECTION = re.compile(r"^<!-- /(\w+) -->$", re.MULTILINE)
+IN_MANUAL = ("outage", "backups", "nightly", "kubernetes_repository")
 
 
 def publish(name: str, text: str) -> None:
     """Put the results of the bench `name` on its page."""
-    page = MANUAL if name in IN_MANUAL else RESULTS
-    name_setup(surroundings.setup(), page)
+    put_results(name, text, surroundings.setup(), MANUAL if name in IN_MANUAL else RESULTS)
+
+
+def put_results(name: str, text: str, setup: str, page: Path) -> None:
+    """Like `put_section`, for results that were measured with `setup`."""
+    if f"\nMeasured with {setup}.\n" not in page.read_text(encoding="utf-8"):
+        text = f"{text.strip()}\n\nThis table was measured with {setup}."
     put_section(name, text, page)
-
-
-def name_setup(setup: str, page: Path) -> None:
-    """Name the versions and the machine. If they have changed, the tables of the page must all be measured again."""
-    old = page.read_text(encoding="utf-8")
-    if (new := _SETUP.sub(lambda _: f"Measured with {setup}.", old)) != old:
-        page.write_text(new, encoding="utf-8")
-        for name in _SECTION.findall(new):
-            put_section(name, "Not measured yet.", page)
 
 
 def put_section(name: str, text: str, document: Path) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from bench.document import IN_MANUAL, name_setup, put_section
+from bench.document import put_results, put_section
 
 
 def test_each_section_is_replaced_and_the_others_stay(tmp_path: Path) -> None:
@@ -21,13 +21,15 @@ def test_each_section_is_replaced_and_the_others_stay(tmp_path: Path) -> None:
     assert page.read_text() == text
 
 
-def test_the_manual_keeps_no_table_of_another_machine_or_version(tmp_path: Path) -> None:
-    page = tmp_path / "performance.md"
-    page.write_text("# Performance\n\nMeasured with one machine.\n")
-    for name in IN_MANUAL:
-        put_section(name, "a table", page)
-    name_setup("one machine", page)
-    assert page.read_text().count("a table") == len(IN_MANUAL)
-    name_setup("another machine", page)
-    assert "a table" not in page.read_text()
-    assert "Measured with another machine." in page.read_text()
+def test_a_table_of_another_machine_names_it_and_leaves_the_rest_of_the_page(tmp_path: Path) -> None:
+    page = tmp_path / "results.md"
+    page.write_text("# Results\n\nMeasured with one machine.\n")
+    for name in ("server", "doctor"):
+        put_results(name, f"table of {name}", "one machine", page)
+    before = page.read_text()
+    assert "This table" not in before
+    put_results("doctor", "table of doctor", "another machine", page)
+    named = "table of doctor\n\nThis table was measured with another machine."
+    assert page.read_text() == before.replace("table of doctor", named)
+    put_results("doctor", "table of doctor", "one machine", page)
+    assert page.read_text() == before
