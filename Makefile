@@ -88,6 +88,7 @@ fuzz: ## clients and files that say anything at all, against the Rust extension:
 bench: peers ## measure, side by side with etcd's own tools
 	@$(RUN) -m bench.outage
 	@$(RUN) -m bench.backups
+	@$(RUN) -m bench.nightly
 	@$(RUN) -m bench.kubernetes_repository
 	@$(RUN) -m bench.files
 	@$(RUN) -m bench.doctor

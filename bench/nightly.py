@@ -1,17 +1,27 @@
-"""README's nightly run with 20,000 encrypted Secrets, beside `etcdctl snapshot save`: `python -m bench.nightly [MIB]`.
+"""README's `run`, beside `etcdctl snapshot save` and the same job by hand: `python -m bench.nightly [--write]`.
 
-The last row is the part of a run that judges the backup readable and complete.
+Needs zstd and age, and eight times the size of the store on the disk.
 """
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import json
+import os
+import subprocess
 import sys
 import tempfile
+import threading
 import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from statistics import median
+from typing import NamedTuple
+
+import pytest
 
 from backstay.backups.assessment.checks import assess
 from backstay.backups.create.changed_records import Computing
@@ -19,69 +29,245 @@ from backstay.backups.create.live_snapshot import NamedStore
 from backstay.backups.create.settings import BackupSettings
 from backstay.etcd import Client, ConnectionOptions
 from backstay.snapshot.opened import open_file
-from bench import measure, stores
+from bench import commits, measure, stores, surroundings
+from bench.document import publish
 from bench.measure import Measurement
-from tests.support.etcd.etcd_process import EtcdProcess
+from bench.stores import GIB, MIB
+from tests.support.backups.installation import SERVICE, History, Installation, documents_read_once
+from tests.support.etcd.etcd_process import EtcdProcess, free_ports
 from tests.support.harness import peers
 from tests.support.kubernetes.encrypted_values import configuration, encrypt
 
-SECRETS, KEY = 20_000, "aescbc:one:a"
+SECRETS_PER_GIB, KEY = 20_000, "aescbc:one:a"
+PUT_SECONDS = 0.02
+HOURLY = "0 * * * *"
+SAVE = "`etcdctl snapshot save`"
+INTRODUCTION = """## The nightly run
+
+`run` backs up to two local repositories, while a client puts. The first run of a day also drills both copies. *By hand* is
+a script: save, zstd, age, two copies, and one restore with a started etcd. *Read* is what comes from the repositories.
+
+| store | job | seconds | ratio | CPU s | private MiB | read MiB | slowest put, ms |
+|---|---|---:|---:|---:|---:|---:|---:|"""
+BY_HAND = """
+etcdctl --endpoints "$SOURCE" snapshot save saved.db
+zstd -c saved.db | age --encrypt --identity key > near.age
+cp near.age far.age
+sync near.age far.age
+age --decrypt --identity key near.age | zstd -d > back.db
+etcdutl snapshot restore back.db --data-dir restored
+etcd --data-dir restored --listen-client-urls "$CLIENTS" --advertise-client-urls "$CLIENTS" --listen-peer-urls "$PEERS" &
+trap 'kill $!; wait' EXIT
+until etcdctl --endpoints "$CLIENTS" get / --prefix --count-only -w fields; do kill -0 $!; done
+"""
 
 
-def add_secrets(endpoint: str) -> None:
-    """Store the Secrets, of 3 kB each."""
+class Cost(NamedTuple):
+    """The cost of one job."""
+
+    process: Measurement
+    read_bytes: int = 0
+    slowest_put: float = 0.0
+
+
+class Program(NamedTuple):
+    """A backstay. `path` is empty for the one of this tree."""
+
+    suffix: str = ""
+    path: tuple[Path, ...] = ()
+
+    def run(self, words: Sequence[str], environment: Mapping[str, str], at: datetime | None = None) -> Cost:
+        """Run a command, whose clock begins `at` another time."""
+        shift = 0.0 if at is None else at.timestamp() - time.time()
+        python_path = os.pathsep.join(map(str, (*self.path, commits.ROOT)))
+        with tempfile.NamedTemporaryFile() as counts:
+            command = [sys.executable, "-m", "bench.counted_run", counts.name, str(shift), *words]
+            return Cost(
+                measure.run(command, {**environment, "PYTHONPATH": python_path}, allowed=(0,)), sum(map(int, counts))
+            )
+
+
+def add_secrets(endpoint: str, count: int) -> None:
+    """Store encrypted Secrets of 3 kB."""
     plain = json.dumps({"apiVersion": "v1", "kind": "Secret", "data": {"key": "A" * 3000}}).encode()
-    keys = (b"/registry/secrets/bench/%d" % number for number in range(SECRETS))
+    keys = (b"/registry/secrets/bench/%d" % number for number in range(count))
     with Client(ConnectionOptions.of([endpoint])) as client, ThreadPoolExecutor(16) as pool:
         list(pool.map(lambda key: client.kv.put(key, encrypt(KEY, key, plain)), keys))
 
 
-def measure_checks(snapshot: Path, keys: Path) -> Measurement:
-    """Judge `snapshot` in this process."""
-    began, used = time.perf_counter(), time.process_time()
-    with open_file(snapshot) as store, Computing() as computing:
-        settings = BackupSettings("etcd", companions=(str(keys),))
-        assessed = assess(NamedStore(store, snapshot.parent, computing), store, settings)
-    if assessed.report.secrets != SECRETS:
-        raise measure.BenchFailed(f"only {assessed.report.secrets} Secrets were decrypted")
-    return Measurement(time.perf_counter() - began, time.process_time() - used, 0, 0)
+def beside_puts(etcd: EtcdProcess, job: Callable[[], Cost]) -> Cost:
+    """Do `job` while a client puts. The disk begins without the writes of earlier jobs."""
+    is_done = threading.Event()
+
+    def slowest_put() -> float:
+        slowest = 0.0
+        while not is_done.wait(PUT_SECONDS):
+            began = time.perf_counter()
+            client.kv.put(b"/bench/put", bytes(300))
+            slowest = max(slowest, time.perf_counter() - began)
+        return slowest
+
+    os.sync()
+    with Client(ConnectionOptions.of([etcd.endpoint])) as client, ThreadPoolExecutor(1) as pool:
+        client.maintenance.status()  # connects
+        putting = pool.submit(slowest_put)
+        try:
+            cost = job()
+        finally:
+            is_done.set()
+        return cost._replace(slowest_put=putting.result())
 
 
-def measure_runs(etcd: EtcdProcess, directory: Path) -> dict[str, Measurement]:
-    """Set up two repositories in `directory`, which is the current one, and measure each kind of run."""
-    environment = {"BACKSTAY_STATE_DIR": str(directory / "state"), "PATH": str(etcd.peer.etcd.parent)}
+@contextlib.contextmanager
+def new_directory() -> Iterator[Path]:
+    """Work in a temporary directory."""
+    with tempfile.TemporaryDirectory(prefix="backstay-bench-") as name, contextlib.chdir(name):
+        yield Path(name)
 
-    def backstay(line: str) -> Measurement:
-        return measure.run([sys.executable, "-m", "backstay", *line.split()], environment, allowed=(0,))
 
-    keys, settings, snapshot = directory / "encryption.yaml", directory / "backstay.toml", directory / "saved.db"
-    keys.write_text(configuration(KEY, "identity"))
-    backstay(f"config init --to near --to far --schedule 02:00 --endpoints {etcd.endpoint}")
-    settings.write_text(settings.read_text().replace("[clusters.etcd]", f'[clusters.etcd]\ncompanions = ["{keys}"]'))
-    saved = measure.run([etcd.peer.etcdctl, "--endpoints", etcd.endpoint, "snapshot", "save", snapshot])
-    first = backstay("run --once")
-    keys.write_text(configuration(KEY, "aesgcm:two:b", "identity"))  # a changed key makes a backup due
-    return {
-        "`etcdctl snapshot save`": saved,
-        "the first run of a day": first,
-        "a later run": backstay("run --once"),
-        "a run with nothing due": backstay("run --once"),
-        "the checks alone": measure_checks(snapshot, keys),
+def measure_peers(etcd: EtcdProcess) -> dict[str, Cost]:
+    """The jobs with etcd's own tools."""
+    clients, others = (f"http://127.0.0.1:{port}" for port in free_ports(2))
+    programs = (etcd.peer.etcd.parent, os.environ["PATH"])
+    variables = {
+        "SOURCE": etcd.endpoint,
+        "CLIENTS": clients,
+        "PEERS": others,
+        "PATH": os.pathsep.join(map(str, programs)),
     }
+
+    def script(text: str) -> Cost:
+        with new_directory():
+            subprocess.run(["age-keygen", "-o", "key"], env=variables, check=True, capture_output=True)
+            command = ["bash", "-eo", "pipefail", "-c", text]
+            return beside_puts(etcd, lambda: Cost(measure.run(command, variables, allowed=(0,))))
+
+    return {SAVE: script(BY_HAND.splitlines()[1]), "by hand": script(BY_HAND)}
+
+
+def measure_runs(etcd: EtcdProcess, program: Program, keys: Path) -> dict[str, Cost]:
+    """Set up two repositories, and measure each kind of run."""
+    # Both backups are on one day. etcd's start is hours ago by then, or the watch of etcd would examine its election.
+    first = (datetime.now(UTC) + timedelta(days=1)).replace(hour=2, minute=5)
+    with new_directory() as directory:
+        environment = {"BACKSTAY_STATE_DIR": str(directory / "state"), "PATH": str(etcd.peer.etcd.parent)}
+        init = ["config", "init", "--to", "near", "--to", "far", "--schedule", HOURLY, "--endpoints", etcd.endpoint]
+        program.run(init, environment, first)
+        settings = directory / "backstay.toml"
+        settings.write_text(
+            settings.read_text().replace("[clusters.etcd]", f'[clusters.etcd]\ncompanions = ["{keys}"]')
+        )
+
+        def run(minutes: int) -> Cost:
+            at = first + timedelta(minutes=minutes)
+            return beside_puts(etcd, lambda: program.run(["run", "--once"], environment, at))
+
+        costs = {"the first run": run(0), "a later run": run(60), "nothing due": run(61)}
+        if (made := len(list(directory.glob("far/manifests/*/*")))) != 2:
+            raise measure.BenchFailed(f"the three runs have made {made} backups instead of 2")
+    return {job + program.suffix: cost for job, cost in costs.items()}
+
+
+def measure_checks(etcd: EtcdProcess, keys: Path, secrets: int) -> float:
+    """The processor seconds for judging a snapshot readable and complete."""
+    with new_directory() as directory:
+        etcd.etcdctl("snapshot", "save", str(directory / "saved.db"))
+        used = time.process_time()
+        with open_file(directory / "saved.db") as store, Computing() as computing:
+            settings = BackupSettings("etcd", companions=(str(keys),))
+            assessed = assess(NamedStore(store, directory, computing), store, settings)
+        if assessed.report.secrets != secrets:
+            raise measure.BenchFailed(f"only {assessed.report.secrets} Secrets were decrypted")
+        return time.process_time() - used
+
+
+def measure_store(size: int, programs: Sequence[Program], runs: int) -> tuple[list[str], str]:
+    """The rows for a store of `size` bytes, and a sentence about the checks."""
+    store, secrets = stores.prepare(size, stores.cache_directory()), SECRETS_PER_GIB * size // GIB
+    rounds = []
+    with new_directory() as directory:
+        keys = directory / "encryption.yaml"
+        keys.write_text(configuration(KEY, "identity"))
+        stores.restore(store.path, directory / "data")
+        with EtcdProcess(peers.newest(), directory / "data") as etcd:
+            add_secrets(etcd.endpoint, secrets)
+            for _ in range(runs):
+                rounds.append(measure_peers(etcd))
+                for program in programs:
+                    rounds[-1] |= measure_runs(etcd, program, keys)
+            checks = measure_checks(etcd, keys, secrets)
+    peer = median(costs[SAVE].process.seconds for costs in rounds)
+    rows = [row(store.label, job, [costs[job] for costs in rounds], peer) for job in rounds[0]]
+    return (
+        rows,
+        f"[Judging](reference/assessment.md) {store.label} with {secrets:,} encrypted Secrets takes {checks:.1f} s of CPU.",
+    )
+
+
+def row(store: str, job: str, costs: Sequence[Cost], peer_seconds: float) -> str:
+    """One row of the table."""
+    process = measure.of_several([cost.process for cost in costs])
+    cells = (
+        store,
+        job,
+        f"{process.seconds:.1f}",
+        f"{process.seconds / peer_seconds:.2f}",
+        f"{process.processor_seconds:.1f}",
+        f"{process.private_bytes / MIB:.0f}",
+        f"{median(cost.read_bytes for cost in costs) / MIB:.0f}",
+        f"{median(cost.slowest_put for cost in costs) * 1000:.0f}",
+    )
+    return f"| {' | '.join(cells)} |"
+
+
+def measure_idle_run(days: int) -> str:
+    """The cost of a run with nothing due, after `days` of hourly backups of a small store."""
+    end = datetime.now(UTC).replace(minute=30)
+    begin = end - timedelta(days=days, hours=-1)
+    with (
+        new_directory() as directory,
+        pytest.MonkeyPatch.context() as patch,
+        Installation(directory, History(begin, begin)).running(patch) as host,
+        documents_read_once(),
+    ):
+        words = host.init_words()
+        words[words.index(host.s3.location("etcd"))] = host.folders[1]
+        host.must(*words, "--schedule", HOURLY)
+        host.must("deploy", "systemd", "--start")
+        host.live_until(end)
+        costs = [Program().run(host.command(SERVICE)[1:], host.of_units, end) for _ in range(9)]
+    process = measure.of_several([cost.process for cost in costs])
+    return (
+        f"{process.seconds:.2f} s, {process.processor_seconds:.2f} s of CPU, {process.private_bytes / MIB:.0f} MiB and "
+        f"{median(cost.read_bytes for cost in costs):,} bytes read on day {days}"
+    )
 
 
 def main(arguments: list[str]) -> None:
     """Print the table."""
-    store = stores.prepare(int(arguments[0] if arguments else 1024) << 20, stores.cache_directory())
-    with tempfile.TemporaryDirectory() as name, contextlib.chdir(name):
-        stores.restore(store.path, Path(name, "data"))
-        with EtcdProcess(peers.newest(), Path(name, "data")) as etcd:
-            add_secrets(etcd.endpoint)
-            rows = measure_runs(etcd, Path(name))
-    peer = next(iter(rows.values()))
-    print(f"| {store.label} | seconds | ratio | processor seconds |\n|---|--:|--:|--:|")
-    for label, row in rows.items():
-        print(f"| {label} | {row.seconds:.1f} | {row.seconds / peer.seconds:.2f} | {row.processor_seconds:.1f} |")
+    parser = argparse.ArgumentParser(prog="python -m bench.nightly", description=__doc__)
+    parser.add_argument("--sizes", type=int, nargs="*", default=[100, 1024], metavar="MIB")
+    parser.add_argument("--days", type=int, nargs="*", default=[1, 30], help="of hourly backups before an idle run")
+    parser.add_argument("--runs", type=int, default=3, help="the table gives medians")
+    parser.add_argument("--beside", metavar="COMMIT", help="also measure the backstay of this commit")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
+    chosen = parser.parse_args(arguments)
+    programs = [Program()]
+    if chosen.beside:
+        programs.append(Program(f", {chosen.beside}", (commits.install(chosen.beside),)))
+    lines, checks = [INTRODUCTION], ""
+    for size in chosen.sizes:
+        rows, checks = measure_store(size * MIB, programs, chosen.runs)
+        lines += rows
+    method = surroundings.file_system(Path(tempfile.gettempdir()))
+    lines += ["", f"Medians of {chosen.runs} runs; {method}; {surroundings.load()}. {checks}"]
+    if chosen.days:
+        idle = "; ".join(map(measure_idle_run, chosen.days))
+        lines.append(f"With hourly backups of a small store, a run with nothing due takes {idle}.")
+    document = "\n".join(lines)
+    print(document)
+    if chosen.write:
+        publish("nightly", document)
 
 
 if __name__ == "__main__":

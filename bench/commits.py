@@ -1,0 +1,28 @@
+"""The program of another commit, with its own Rust extension, kept in the cache."""
+
+from __future__ import annotations
+
+import io
+import subprocess
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+
+from bench.stores import cache_directory
+from tools.tar_files import extract_all
+
+ROOT = Path(__file__).resolve().parents[1]
+
+
+def install(commit: str) -> Path:
+    """Build `commit`, unless the cache has it. Returns the directory for PYTHONPATH, which has no libraries."""
+    name = subprocess.check_output(["git", "-C", ROOT, "rev-parse", f"{commit}^{{commit}}"], text=True).strip()
+    target = cache_directory() / f"program-{name}"
+    if not target.exists():
+        packed = subprocess.check_output(["git", "-C", ROOT, "archive", name])
+        with tempfile.TemporaryDirectory() as source, tarfile.open(fileobj=io.BytesIO(packed)) as archive:
+            extract_all(archive, Path(source))
+            pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps"]
+            subprocess.run([*pip, "--target", str(target), source], check=True)
+    return target
