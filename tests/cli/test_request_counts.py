@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -58,11 +59,15 @@ def test_status_reads_only_what_is_new_and_still_notices_a_deleted_backup(
     requests(status=6)
 
 
-def test_a_test_restore_downloads_each_file_once(cli: RepositoryCli, bucket: S3StandIn) -> None:
+def test_a_test_restore_downloads_each_byte_once(cli: RepositoryCli, bucket: S3StandIn) -> None:
     cluster = Cluster()
     for number in range(8):
         cluster.put(b"/large/%d" % number, os.urandom(500_000))
     upload_backups(cli, bucket, cluster, 2)
     assert cli.run("verify", bucket.location(), "--level", "rebuilt", "-i", cli.key, **KEYS) == 0, cli.err
-    downloads = [path for method, path, _ in bucket.asked if method == "GET" and "/pre/runs/" in path]
-    assert len(downloads) == len(set(downloads)) >= 2
+    runs = {name: len(content) for name, content in bucket.objects.items() if name.startswith("pre/runs/")}
+    ranges = [headers["range"] for method, path, headers in bucket.asked if method == "GET" and "/pre/runs/" in path]
+    downloaded = sum(int(last) - int(first) + 1 for first, last in re.findall(r"bytes=(\d+)-(\d+)", " ".join(ranges)))
+    needed = sum(size for name, size in runs.items() if "/entries/" not in name)
+    assert needed <= downloaded < 1.02 * needed  # the search for a footer reads 64 KiB
+    assert len(ranges) <= 3 * len(runs)

@@ -54,7 +54,8 @@ def test_the_timer_saves_drills_and_deletes(host: Host) -> None:
     set_up(host)
     started = host.type(README, "sudo backstay deploy systemd --start").text
     assert "saved to 2 of 2 repositories" in started
-    assert started.count(DRILLED) == 2, "inside the sandbox of the unit"
+    assert started.count(DRILLED) == 1, "inside the sandbox of the unit"
+    assert started.count(f"the same file that etcd {INSTALLED.etcd} has just started on") == 1
     (first,) = backups(host)
     created = host.create("later")
 

@@ -81,6 +81,13 @@ impl PointMerger {
         self.is_unusual |= !matches!(given, Some(Ok(())));
     }
 
+    /// From now on, the point `is_unusual` unless its first `chain` runs alone have its state.
+    fn check_state(&mut self, chain: usize) {
+        if let Some(merger) = &mut self.merger {
+            merger.check_state(chain);
+        }
+    }
+
     /// From now on, collects the records of the point for `take_records` and `take_fields`.
     fn start_stream(&mut self) {
         if let Some(merger) = &mut self.merger {
@@ -138,6 +145,14 @@ impl PointMerger {
         self.merger
             .as_ref()
             .map_or_else(String::new, |merger| merger.sum.text())
+    }
+
+    /// The digest of the state, as text; only after `check_state`.
+    #[getter]
+    fn state_digest(&self) -> String {
+        self.merger
+            .as_ref()
+            .map_or_else(String::new, |merger| merger.state_sum.text())
     }
 
     /// The leases that have keys, and 0 if some keys have none.

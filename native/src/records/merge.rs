@@ -70,6 +70,37 @@ pub struct Copied {
 /// The sort key of a run's next row: its key, its revision, and the index of the run.
 type Place = (Vec<u8>, u64, u64, usize);
 
+/// Checks that the runs of the chain alone have the same live records as all runs together.
+#[derive(Default)]
+struct StateCheck {
+    /// The number of runs in the chain, which come first.
+    chain: usize,
+    /// Whether the last record in the sorter is from the chain.
+    is_from_chain: bool,
+    /// Whether the current key exists, according to the chain alone.
+    is_live_in_chain: bool,
+}
+
+impl StateCheck {
+    /// Takes the next record of a key; returns whether it is the key's live record.
+    fn see(&mut self, row: &Row<'_>, is_newest: bool, rules: &Rules) -> Result<bool, Unusual> {
+        let has_vanished = rules.vanished.contains(&(row.main, row.sub));
+        if self.is_from_chain {
+            self.is_live_in_chain = !row.is_tombstone && !has_vanished;
+        }
+        if !is_newest {
+            return Ok(false);
+        }
+        let is_live = !row.is_tombstone && (row.main > rules.compact || !has_vanished);
+        let agrees = std::mem::take(&mut self.is_live_in_chain) == is_live;
+        if agrees && (self.is_from_chain || !is_live) {
+            Ok(is_live)
+        } else {
+            Err(Unusual)
+        }
+    }
+}
+
 /// Merges runs into a sorter.
 pub struct Merger {
     runs: Vec<RowReader>,
@@ -83,6 +114,9 @@ pub struct Merger {
     pub sorter: Sorter,
     /// Their digest.
     pub sum: DigestSum,
+    /// The digest of the live records; only after `check_state`.
+    pub state_sum: DigestSum,
+    state_check: Option<StateCheck>,
     /// The number of keys that exist.
     pub live: u64,
     /// The leases of these keys.
@@ -105,11 +139,21 @@ impl Merger {
             is_pending: false,
             sorter,
             sum: DigestSum::default(),
+            state_sum: DigestSum::default(),
+            state_check: None,
             live: 0,
             leases: HashSet::new(),
             revisions: HashSet::new(),
             stream: None,
         }
+    }
+
+    /// From now on, a point is unusual unless its first `chain` runs alone have its state.
+    pub fn check_state(&mut self, chain: usize) {
+        self.state_check = Some(StateCheck {
+            chain,
+            ..StateCheck::default()
+        });
     }
 
     /// Adds the next frame of the requested run; None after its last frame.
@@ -130,7 +174,7 @@ impl Merger {
                 return Ok(None);
             };
             let run = std::mem::take(&mut self.runs[number]);
-            let added = self.add(&run.row());
+            let added = self.add(&run.row(), number);
             self.runs[number] = run;
             added?;
             self.advance(number, key)?;
@@ -151,7 +195,7 @@ impl Merger {
         Ok(())
     }
 
-    fn add(&mut self, row: &Row<'_>) -> Result<(), Problem> {
+    fn add(&mut self, row: &Row<'_>, run: usize) -> Result<(), Problem> {
         if row.head.is_empty() && !row.key.is_empty() {
             return Err(Problem::Unusual); // etcd writes no such value
         }
@@ -171,6 +215,9 @@ impl Merger {
         }
         self.settle(Some(row))?;
         self.is_pending = true;
+        if let Some(check) = &mut self.state_check {
+            check.is_from_chain = run < check.chain;
+        }
         Ok(self.sorter.add(row, 0)?)
     }
 
@@ -184,6 +231,10 @@ impl Merger {
         let next = next
             .filter(|next| next.key == row.key)
             .map(|next| next.main);
+        let is_state = match &mut self.state_check {
+            Some(check) => check.see(&row, next.is_none(), rules)?,
+            None => false,
+        };
         if row.main <= rules.compact {
             let is_superseded = next.is_some_and(|main| main <= rules.compact);
             let stays = if row.is_tombstone {
@@ -198,12 +249,12 @@ impl Merger {
         }
         let is_digested = |with_tombstones| with_tombstones || !row.is_tombstone;
         if rules.digests_tombstones.is_some_and(is_digested) {
-            self.sum.add(&digests::of_record(
-                row.main,
-                row.sub,
-                row.is_tombstone,
-                &[row.head, row.rest],
-            ));
+            let value = [row.head, row.rest];
+            let digest = digests::of_record(row.main, row.sub, row.is_tombstone, &value);
+            self.sum.add(&digest);
+            if is_state {
+                self.state_sum.add(&digest);
+            }
         }
         if let Some(stream) = &mut self.stream {
             stream.push(Copied {

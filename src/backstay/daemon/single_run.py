@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -27,7 +27,7 @@ from backstay.backups.agent.metrics import (
 )
 from backstay.backups.agent.metrics_export import push, series_beside, write_textfile
 from backstay.backups.agent.objectives import Promised
-from backstay.backups.agent.own_maintenance import is_due, maintain_own
+from backstay.backups.agent.own_maintenance import expecting_drills, is_due, maintain_own
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
 from backstay.backups.agent.stalled_archives import stalled_archives
@@ -37,6 +37,7 @@ from backstay.backups.archive.status_files import read_reports
 from backstay.backups.assessment.checks import changed_keys
 from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 from backstay.backups.deploy.deployment import metrics_name
+from backstay.backups.restore.drill import DrillReport
 from backstay.backups.restore.drill_backup import drill_point
 from backstay.backups.restore.verify import Drill
 from backstay.config.model import Cluster
@@ -252,10 +253,15 @@ class SingleRun:
                 self._restored = restore_as_test(source, tools)
             yield source
 
-    def _agent(self, wiring: Wiring, turns: Turns | None = None) -> Agent[ReadCluster]:
+    def _agent(self, wiring: Wiring, turns: Turns | None = None, drilled: Collection[str] = ()) -> Agent[ReadCluster]:
         state = self._access.state_directory
         options = functools.cache(self._reach)
         copies = {copy.name: copy for copy in wiring.copies(self._cluster, self._promise)}
+        copies |= {
+            copy.name: replace(copy, expects_drill=True)
+            for copy in _repositories(copies.values())
+            if copy.name in drilled
+        }
         return Agent(
             self._promise,
             list(copies.values()),
@@ -276,7 +282,8 @@ class SingleRun:
         turns = Turns(
             self._promise, _repositories(wiring.copies(self._cluster, self._promise)), ThreadedWorkers(), troubled
         )
-        report = self._agent(wiring, turns).run(before, at_once=at_once)
+        drilled = expecting_drills(self._promise, self._cluster.places, before, self._clock.now(), at_once=at_once)
+        report = self._agent(wiring, turns, drilled).run(before, at_once=at_once)
         memory = self._save_memory(report.memory, before)
         self._journal.clear_request()
         turns.read(copy.name for copy in report.outcomes if copy.failure is None)
@@ -397,7 +404,7 @@ class SingleRun:
             self._status = ExitStatus.WARNINGS
 
 
-def _repositories(copies: Sequence[ConfiguredCopy]) -> list[RepositoryCopy]:
+def _repositories(copies: Iterable[ConfiguredCopy]) -> list[RepositoryCopy]:
     return [copy for copy in copies if isinstance(copy, RepositoryCopy)]
 
 
@@ -429,6 +436,7 @@ def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tool
     """
     if etcd is None and etcd_for_drills(None, access.environment) is None:
         return None
+    served: dict[Hashable, DrillReport] = {}
     # The agent runs for months, and an upgrade replaces etcd's image. So each drill looks for the program again.
     return lambda point: drill_point(
         point,
@@ -441,4 +449,5 @@ def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tool
         entropy=os.urandom,
         progress=tools.progress,
         state_directory=access.state_directory,
+        served=served,
     )

@@ -92,6 +92,8 @@ class CheckResult:
     """How many points this host had marked, and has brought back because the policy has changed."""
     drilled_elsewhere: Verified | None = None
     """The last drill, if it has passed with the backup of another host."""
+    left_to_drill: str = ""
+    """The new point, if it is not verified yet, because its drill will read it. Until then, no old point is marked."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +110,8 @@ class OwnMaintenance:
     freed_bytes: int = 0
     waiting: tuple[tuple[str, str], ...] = ()
     delete_failure: errors.BackstayError | None = None
+    finished_check: CheckResult | errors.BackstayError | None = None
+    """The whole check, if a part of it was left to the drill; or the error of that part."""
 
     @property
     def has_failed_drill(self) -> bool:

@@ -1,6 +1,7 @@
 """With `maintain = true`, the agent maintains its own backups, although it cannot read yesterday's (decision 0063).
 
     drill    once a day, on one host, restore the backup that was just made, and start a real etcd on it
+    mark     mark old backups, if the check has left the new one to the drill, so that it is read only once
     delete   sweep what was marked a day ago, unless the last drill has failed
 
 This follows the run, when the snapshot is gone and the backups are recorded, and takes one copy after the other: a drill needs as
@@ -9,13 +10,13 @@ much disk and memory as the cluster's own etcd.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 
 from backstay import errors
-from backstay.backups.agent.destination import OwnMaintenance
-from backstay.backups.agent.journal import CopyMemory
+from backstay.backups.agent.destination import CheckResult, OwnMaintenance
+from backstay.backups.agent.journal import CopyMemory, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.repository_destination import REBUILT, RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
@@ -30,6 +31,13 @@ _EARLY = 5 / 6
 def is_due(outcome: CopyOutcome) -> bool:
     """Whether a copy is maintained after this outcome: after its backups were verified, and when it has no room for a new one."""
     return outcome.check is not None or isinstance(outcome.failure, errors.StorageFull)
+
+
+def expecting_drills(
+    promised: Promised, names: Iterable[str], memory: RunMemory, now: datetime, *, at_once: bool
+) -> list[str]:
+    """The copies that will probably get a drill after their next check. Another host may have made it meanwhile."""
+    return [name for name in names if promised.maintains and (at_once or _is_drill_due(promised, memory.of(name), now))]
 
 
 def maintain_own(
@@ -48,22 +56,38 @@ def maintain_own(
             elsewhere = OwnMaintenance(drilled=outcome.check.drilled_elsewhere)
             memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), elsewhere))
         is_wanted = report.due[copy.name] is Why.REQUESTED or _is_drill_due(promised, memory.of(copy.name), now)
-        result = _maintain_copy(copy, outcome.stored.point if outcome.stored is not None and is_wanted else "", now)
+        point = outcome.stored.point if outcome.stored is not None and is_wanted else ""
+        result = _maintain_copy(copy, point, outcome.check, now)
         done.append(result)
-        outcomes[copy.name] = replace(outcome, maintenance=result)
-        memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), result))
+        outcomes[copy.name] = outcome = _with_result(outcome, result)
+        memory = memory.with_copy(copy.name, _with_check(_updated_memory(memory.of(copy.name), result), outcome.check))
     if done and not any(result.drill_failure or result.delete_failure for result in done):
         memory = replace(memory, maintained=report.started)
     return replace(report, outcomes=tuple(outcomes.values()), memory=memory)
 
 
-def _maintain_copy(copy: RepositoryCopy, point: str, now: datetime) -> OwnMaintenance:
+def _maintain_copy(copy: RepositoryCopy, point: str, check: CheckResult | None, now: datetime) -> OwnMaintenance:
     def maintain() -> OwnMaintenance:
         with copy.open() as opened:
-            return opened.maintain_own(point, now)
+            return opened.maintain_own(point, check, now)
 
     result = result_of(maintain)
     return OwnMaintenance(delete_failure=result) if isinstance(result, errors.BackstayError) else result
+
+
+def _with_result(outcome: CopyOutcome, result: OwnMaintenance) -> CopyOutcome:
+    if isinstance(result.finished_check, errors.BackstayError):
+        return replace(outcome, maintenance=result, check_failure=result.finished_check)
+    return replace(outcome, maintenance=result, check=result.finished_check or outcome.check)
+
+
+def _with_check(memory: CopyMemory, check: CheckResult | None) -> CopyMemory:
+    """A check that could not be finished is repeated by the next run."""
+    if check is None:
+        return memory
+    if check.left_to_drill:
+        return replace(memory, checked=None)
+    return replace(memory, levels={**memory.levels, **check.levels}, waiting_since=check.waiting_since)
 
 
 def _is_drill_due(promised: Promised, memory: CopyMemory, now: datetime) -> bool:

@@ -119,6 +119,8 @@ class RepositoryCopy:
     promised: timedelta = timedelta(0)
     documents: Documents | None = None
     """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
+    expects_drill: bool = False
+    """Whether a drill of the new point follows its check. Then the check does not read that point."""
 
     @property
     def cluster(self) -> str:
@@ -143,6 +145,7 @@ class OpenRepositoryCopy:
         self._copy = copy
         self._repository = repository
         self._state = state
+        self._new_point = ""
 
     def newest(self, now: datetime) -> datetime | None:
         """Only backups of this host's own history count: those in its lineage, or else those with its signature."""
@@ -180,6 +183,7 @@ class OpenRepositoryCopy:
         tools = self._copy.tools
         target = BackupTarget(self._repository, self._state, self._copy.settings, tools.clock, tools.entropy)
         report = create_backup(target, source, BackupOptions(taken=taken), SilentProgress())
+        self._new_point = report.point.manifest.id
         breaks = with_evidence(self.breaks(), report.broken)
         base = report.point.base_reason
         note = f"a full backup, because {base}" if base else ""
@@ -216,15 +220,42 @@ class OpenRepositoryCopy:
         recalled = self._undelete_own_marks(catalogue, wrongly_marked, self._state.signing_key())
         if recalled:
             catalogue = read_catalogue(self._repository)
-        verified, new_facts = self._verify_due(catalogue, facts, now, last)
+        left = self._new_point if self._copy.expects_drill else ""
+        verified, new_facts = self._verify_due(catalogue, facts, now, last, but=left)
         facts = (*facts, *new_facts)
         check = self._check_result(verified, catalogue, wrongly_marked, facts, INTACT, now, last)
-        marked = self._mark_expired(catalogue, facts, self._state.signing_key(), now)
+        marked = RetentionResult() if left else self._mark_expired(catalogue, facts, self._state.signing_key(), now)
         lock_findings = self._extend_locks(self._points(catalogue), now)
         findings = (*check.findings, *marked.findings, *lock_findings, *lifecycle_findings(self._repository.store))
         self._prune_turns()
         drilled = self._drill_of_other_host(self._points(catalogue), facts, now)
-        return replace(check, removed=marked.count, recalled=recalled, findings=findings, drilled_elsewhere=drilled)
+        return replace(
+            check,
+            removed=marked.count,
+            recalled=recalled,
+            findings=findings,
+            drilled_elsewhere=drilled,
+            left_to_drill=left,
+        )
+
+    def _finish_check(self, check: CheckResult, now: datetime) -> CheckResult:
+        """Do what `check` has left: verify the new point, unless its drill has done that, and mark old points."""
+        catalogue, facts = read_catalogue(self._repository), read_facts(self._repository)
+        new = [point for point in self._points(catalogue) if point.id == check.left_to_drill]
+        is_proven = all(point.verified is not None for point in _last_verifications(new, facts, INTACT))
+        verified = RepositoryVerification((), ()) if is_proven else self._verify(catalogue, new, Level.INTACT)
+        facts = (*facts, *self._record_verification(verified, INTACT, now))
+        marked = self._mark_expired(catalogue, facts, self._state.signing_key(), now)
+        is_intact = all(point.reached >= Level.INTACT for point in verified.points)
+        return replace(
+            check,
+            verified=check.verified + len(new),
+            removed=marked.count,
+            findings=tuple(dict.fromkeys((*check.findings, *verified.all_findings, *marked.findings))),
+            levels=dict.fromkeys(LEVELS[: rank(INTACT) + 1], now) if is_intact else check.levels,
+            waiting_since=oldest(_last_verifications(self._points(catalogue), facts, INTACT)),
+            left_to_drill="",
+        )
 
     def _prune_turns(self) -> None:
         if len(self._repository.trust.writers) > 1:
@@ -239,10 +270,10 @@ class OpenRepositoryCopy:
         return state.rebuilt if is_foreign else None
 
     def _verify_due(
-        self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime, last: datetime | None
+        self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime, last: datetime | None, *, but: str
     ) -> tuple[RepositoryVerification, list[Fact]]:
-        """Verify the points that are new or due, and record the results."""
-        points = self._points(catalogue)
+        """Verify the points that are new or due, except the point `but`, and record the results."""
+        points = [point for point in self._points(catalogue) if point.id != but]
         checked = _last_verifications(points, facts, INTACT)
         chosen = {point.id for point in checked if point.verified is None}
         chosen.update(due(checked, now, within=self._copy.within, last_round=last or _last_round(facts, INTACT)))
@@ -260,20 +291,23 @@ class OpenRepositoryCopy:
         )
         return verified, new_facts
 
-    def maintain_own(self, point: str, now: datetime) -> OwnMaintenance:
-        """Drill `point`, which this host has made today, unless it is empty. Then delete old points. Needs no identity."""
+    def maintain_own(self, point: str, check: CheckResult | None, now: datetime) -> OwnMaintenance:
+        """Drill `point`, which this host has made today, unless it is empty. Then finish `check`, and delete old points."""
         self._state.lend_epochs(self._repository)
         catalogue = read_catalogue(self._repository)
         result = outcome(lambda: self._drill_own_backup(catalogue, point, now))
         if isinstance(result, errors.BackstayError):
             result = OwnMaintenance(drill_failure=result)
+        if check is not None and check.left_to_drill:
+            result = replace(result, finished_check=outcome(lambda: self._finish_check(check, now)))
         key = self._state.signing_key()
         if not self._may_maintain(key):
             return result
         # While new backups do not restore, an old one may be the last that does.
         if result.drilled is None and self._has_failed_drill(catalogue, now):
             _log.info("nothing is deleted in %s, because the last drill has failed", self._copy.name)
-            marked = (manifest.id for manifest in catalogue.expired if manifest.cluster == self._copy.cluster)
+            expired = read_catalogue(self._repository).expired
+            marked = (manifest.id for manifest in expired if manifest.cluster == self._copy.cluster)
             return replace(result, waiting=tuple((name, "until a drill has passed again") for name in marked))
         swept = outcome(lambda: self._sweep(catalogue, key))
         if isinstance(swept, errors.BackstayError):

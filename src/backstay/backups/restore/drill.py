@@ -26,6 +26,7 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.hashkv import HashKV
 from backstay.runtime.clock import Clock
+from backstay.runtime.malloc import give_memory_back
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import Unpacking
@@ -135,6 +136,7 @@ def _drill(
         (plan, result, checksums), source_hash = _restore(options, data_dir, disk, progress, watch)
         with watch.phase("count"):
             resources = count_restored(data_dir)
+        give_memory_back()  # etcd needs it now
         comparisons: tuple[ServerAnswer, ...] = ()
         notes: tuple[str, ...] = ()
         recorded = _recorded(options.source, source_hash) if source_hash is not None else ()

@@ -5,14 +5,18 @@ Called by `backstay verify --level drilled`. The point is restored straight into
 
 from __future__ import annotations
 
+from collections.abc import Hashable
+from dataclasses import replace
 from pathlib import Path
 
 from backstay.backups.restore.drill import DrillOptions, DrillReport, Restored, drill
+from backstay.backups.restore.rebuild import rebuild
 from backstay.backups.restore.restore import DataDirOptions, plan_restore, restore
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import Disk
 from backstay.errors import BackstayError, findings
 from backstay.errors.findings import Finding, Severity
+from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
 from backstay.runtime.clock import Clock
@@ -47,8 +51,21 @@ def drill_point(
     progress: Progress,
     members: int = 1,
     state_directory: Path | None = None,
+    served: dict[Hashable, DrillReport] | None = None,
 ) -> DrillReport:
-    """Restore `point` and drill it, as a cluster of `members`. Raises the errors of restoring and of starting etcd."""
+    """Restore `point` and drill it, as a cluster of `members`. Raises the errors of restoring and of starting etcd.
+
+    `served` collects the passed drills of one run. If `point` rebuilds to the file of one of them, no etcd is started again.
+    """
+    if served is None or point.manifest.is_state_only:  # without its history, a point has no recorded file
+        served = {}
+    facts = point.facts
+    promise = (program, facts.file, facts.state_digest, facts.records_digest)
+    if promise in served:
+        begun = clock.monotonic()
+        # This computes the SHA-256 of the rebuilt file, and compares it with that in `facts.file`.
+        rebuild(point, spill=scratch, entropy=entropy, progress=progress, are_digests_proven=True)
+        return _for_other_copy(served[promise], clock.monotonic() - begun)
 
     def restore_into(target: Target) -> Restored:
         plan = plan_restore(point, target.directory, directory=DataDirOptions(cluster=new_cluster(), targets=(target,)))
@@ -67,7 +84,17 @@ def drill_point(
         state_directory=state_directory,
         restore=restore_into,
     )
-    return drill(options, disk=disk, clock=clock, progress=progress)
+    report = drill(options, disk=disk, clock=clock, progress=progress)
+    if report.level == DRILLED:
+        served[promise] = report
+    return report
+
+
+def _for_other_copy(report: DrillReport, rebuild_seconds: float) -> DrillReport:
+    """The seconds count as the time of a restore. So they include the steps that were left out, and a slower storage."""
+    restore_seconds = next(phase.seconds for phase in report.phases if phase.name == "restore")
+    slower_by = max(0.0, rebuild_seconds - restore_seconds)
+    return replace(report, server=report.server + SAME_FILE, seconds=report.seconds + slower_by)
 
 
 def finding_of(report: DrillReport, subject: str) -> Finding | None:
@@ -79,7 +106,7 @@ def finding_of(report: DrillReport, subject: str) -> Finding | None:
             if not comparison.agrees
         )
         return POINT_NOT_DRILLED.at(subject, differing)
-    if report.level != "drilled":
+    if report.level != DRILLED:
         return DRILL_INCOMPLETE.at(subject, "; ".join(report.notes) or "no etcd was started")
     return None
 

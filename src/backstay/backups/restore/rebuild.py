@@ -28,7 +28,7 @@ from backstay.formats.hashkv import CURRENT_RULE, HashFeed
 from backstay.repository.external_sort import RecordSorter, by_revision
 from backstay.repository.points.merge import compacted_entries
 from backstay.repository.points.native_records import sorted_point
-from backstay.repository.points.reader import PointReader
+from backstay.repository.points.reader import PointReader, VerifyingReader
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.repository import Entropy
 from backstay.runtime import native
@@ -62,26 +62,28 @@ def rebuild(
     sink: Callable[[list[bytes]], None] | None = None,
     revision: int | None = None,
     is_read_back: bool = False,
+    are_digests_proven: bool = False,
 ) -> Rebuilt:
     """Build the file of `point`, at a `revision` of its history if one is given.
 
     With `is_read_back`, the caller reads the written file back and compares its SHA-256 with the recorded one.
+    With `are_digests_proven`, the recorded digests are known to be those of the recorded file.
     Raises `POINT_NOT_FOUND` for another revision, `POINT_UNPROVEN` for any difference, and the errors of reading.
     """
     point.require_revision(revision)
     facts = point.facts
     at = facts.revision if revision is None else revision
     is_promised = at == facts.revision and not point.manifest.is_state_only
+    is_verification = isinstance(point, VerifyingReader)
     read = (run.size for run in point.manifest.runs if run.kind is not ObjectClass.COMPANIONS)
     progress.begin("reading runs", sum(read))
     with ExitStack() as stack:
         with point.watched(progress.advance):
             found = None
             if native.absent is None:
-                # If the file is compared below, its SHA-256 also proves the records, so their digest is not checked.
-                silent = SilentProgress()
-                is_digested = point.has_digest and not is_promised
-                found = sorted_point(point, at, spill, entropy, silent, stack, is_digested=is_digested)
+                # The SHA-256 of a promised file proves the records. Only a verification also tests the recorded digests.
+                is_digested = point.has_digest and (not is_promised or (is_verification and not are_digests_proven))
+                found = sorted_point(point, at, spill, entropy, SilentProgress(), stack, is_digested=is_digested)
             records, leases = found or _sorted(point, at, spill, entropy, stack)
         progress.begin("building the file", facts.file.size)
         built = build_canonical(
@@ -93,6 +95,8 @@ def rebuild(
         )
         if is_promised:
             _compare(point, built, records.hash_kv)
+        if is_verification:
+            point.require_revisions(records.recent)
         floor = max(facts.compact_revision, 1)
         return Rebuilt(built, records.hash_kv, records.count, records.keys, max(0, at - floor) - records.recent)
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
@@ -13,18 +12,21 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from backstay import __version__, errors
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.restore.verify_levels import OBJECTS_UNUSED, POINT_UNAUTHENTIC, PointVerification, PointVerifier
-from backstay.blobs.wrappers.download import DownloadingStore
+from backstay.backups.restore.verify_levels import (
+    OBJECTS_UNUSED,
+    POINT_UNAUTHENTIC,
+    UNREADABLE,
+    PointVerification,
+    PointVerifier,
+)
 from backstay.crypto.signatures import SigningKey
-from backstay.durable import scratch_directory
 from backstay.errors.findings import Finding, Severity
 from backstay.repository import object_names
 from backstay.repository.archive.index import is_log
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.lineage.point_states import as_stored
 from backstay.repository.notes.verification_results import Fact, PointFact, put_fact, rank
-from backstay.repository.points.reader import PointReader
+from backstay.repository.points.reader import VerifyingReader
 from backstay.repository.record.entries import OK, Entry, Kind
 from backstay.repository.record.events import record
 from backstay.repository.repository import Entropy, Repository
@@ -38,10 +40,8 @@ if TYPE_CHECKING:  # starting an etcd takes many modules, which only a drill nee
     from backstay.backups.restore.drill import DrillReport
 
 NO_KEY = "this host has no signing key"
-_ROOM_FOR_DOWNLOAD = 10
-"""The download may take a tenth of the free space: the restored database needs more."""
 
-Drill: TypeAlias = "Callable[[PointReader], DrillReport]"
+Drill: TypeAlias = "Callable[[VerifyingReader], DrillReport]"
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,8 +95,6 @@ def verify(
                     stack.enter_context(pinned(repository, point, clock=clock, entropy=entropy))
                 except errors.PointNotFound:
                     continue
-            if level >= Level.COHERENT:
-                stack.enter_context(_downloaded_once(repository, as_stored(point, verifier.listed), spill))
             began = clock.monotonic() if clock is not None else 0.0
             if drill is not None and level >= Level.REBUILT:
                 outcome = _drilled(repository, verifier, point, drill)
@@ -104,25 +102,9 @@ def verify(
                 outcome = verifier.verify(point, level)
             if outcome is None:
                 continue
-            seconds = clock.monotonic() - began if clock is not None else None
+            seconds = max(clock.monotonic() - began, outcome.seconds or 0.0) if clock is not None else None
             verified.append(replace(outcome, seconds=seconds))
     return RepositoryVerification(tuple(verified), tuple(found))
-
-
-@contextlib.contextmanager
-def _downloaded_once(repository: Repository, point: Manifest, spill: Path) -> Iterator[None]:
-    """Each level reads all runs of a point again. In this block, a remote storage sends them once, if `spill` has room."""
-    remote = repository.store
-    if remote.features().reads_at_once == 1:
-        yield
-        return
-    with scratch_directory(spill, in_clear=not repository.is_sealed) as directory:
-        if shutil.disk_usage(directory).free > _ROOM_FOR_DOWNLOAD * point.stored_bytes:
-            repository.store = DownloadingStore(remote, directory, [run.name for run in point.runs])
-        try:
-            yield
-        finally:
-            repository.store = remote
 
 
 def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact:
@@ -186,28 +168,25 @@ def store_verification(
 def _drilled(
     repository: Repository, verifier: PointVerifier, point: Manifest, drill: Drill
 ) -> PointVerification | None:
-    """The restore of a drill proves the level `rebuilt`. That level is checked alone only to explain a failure."""
+    """The restore of a drill proves all lower levels. They are checked alone only to explain a failure."""
     from backstay.backups.restore.drill_backup import failed, finding_of
 
-    verified = verifier.verify(point, Level.COHERENT)
-    if verified is None or verified.findings:
-        return verified and replace(verified, wanted=Level.REBUILT)
+    reader = verifier.open_for_one_pass(point)
+    if reader is None:
+        verified = verifier.verify(point, Level.COHERENT)
+        if verified is None or verified.findings:
+            return verified and replace(verified, wanted=Level.REBUILT)
+        reader = VerifyingReader(repository, verified.manifest, verifier.listed)  # a sweep has changed the point
+    verified = PointVerification(reader.manifest, Level.REBUILT, Level.REBUILT, ())
     try:
-        report = drill(PointReader(repository, verified.manifest, verifier.listed))
-    except (
-        errors.EtcdDoesNotStart,
-        errors.PointUnproven,
-        errors.SourceUnsound,
-        errors.FormatInvalid,
-        *DAMAGE,
-    ) as problem:
-        found: Finding | None = failed(problem, verified.manifest.where)
-        server = ""
+        report = drill(reader)
+    except (errors.EtcdDoesNotStart, errors.SourceUnsound, *UNREADABLE, *DAMAGE) as problem:
+        found: Finding | None = failed(problem, reader.manifest.where)
     else:
-        found = finding_of(report, verified.manifest.where)
-        server = report.server
-    if found is None or found.severity is not Severity.ERROR:
-        verified = replace(verified, reached=Level.REBUILT, wanted=Level.REBUILT)
-    elif (verified := verifier.verify(point, Level.REBUILT)) is None or verified.findings:
-        return verified
-    return replace(verified, findings=() if found is None else (found,), server=server)
+        found = finding_of(report, reader.manifest.where)
+        verified = replace(verified, server=report.server, seconds=report.seconds)
+    if found is not None and found.severity is Severity.ERROR:
+        explained = verifier.verify(point, Level.REBUILT)
+        if explained is None or explained.findings:
+            return explained
+    return replace(verified, findings=() if found is None else (found,))

@@ -7,13 +7,15 @@
     rebuilt     the canonical file was built, but not written; its pages, HASH and HashKV are the recorded ones
     drilled     a real etcd was started on the restored file and agreed (`drill`, if there is an etcd)
 
-A run that several points need is read once for each level. Problems of a point become findings. Only errors of the storage are
-raised, because they do not concern the backup.
+From `coherent` on, one reading of the records proves all levels. Only if that fails, each level reads them again, to name the
+problem. Below `coherent`, a run that several points need is read once for each level. Problems of a point become findings.
+Only errors of the storage are raised, because they do not concern the backup.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -30,7 +32,7 @@ from backstay.repository.lineage.references import Reference
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.damage import expected_sha256, is_accepted_loss
 from backstay.repository.points.native_records import proven_revisions
-from backstay.repository.points.reader import PointReader
+from backstay.repository.points.reader import RESTORED_CLASSES, PointReader, VerifyingReader
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime import native
 from backstay.runtime.quick_dataclass import dataclass
@@ -86,6 +88,8 @@ OBJECTS_UNUSED = findings.declare(
 )
 
 _DAMAGE = (errors.ObjectDamaged, errors.ObjectMissing, errors.ChainBroken, errors.SignatureWrong)
+UNREADABLE = (*_DAMAGE, errors.KeyUnavailable, errors.PointUnproven, errors.FormatInvalid)
+"""The errors with which a `VerifyingReader` can end, and that a level explains."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +151,14 @@ class PointVerifier:
         self._reported |= damaged
         return outcome
 
+    def open_for_one_pass(self, point: Manifest) -> VerifyingReader | None:
+        """Verify the files that a restore does not read, and return a reader for the others. None if there is a problem."""
+        manifest = as_promised(point, self.listed)
+        others = replace(manifest, runs=tuple(run for run in manifest.runs if run.kind not in RESTORED_CLASSES))
+        if self._check_listed(manifest) or self._check_intact(others) or self._check_authentic(others):
+            return None
+        return VerifyingReader(self._repository, manifest, self.listed)
+
     def _stored(self) -> Mapping[str, int]:
         store = self._repository.store
         return {
@@ -154,6 +166,8 @@ class PointVerifier:
         }
 
     def _verify(self, manifest: Manifest, wanted: Level) -> PointVerification:
+        if wanted >= Level.COHERENT and self._passes_at_once(manifest, wanted):
+            return PointVerification(manifest, wanted, wanted, ())
         steps: list[tuple[Level, Callable[[Manifest], list[Finding]]]] = [
             (Level.LISTED, self._check_listed),
             (Level.INTACT, self._check_intact),
@@ -170,6 +184,15 @@ class PointVerifier:
                 return PointVerification(manifest, reached, wanted, tuple(found))
             reached = level
         return PointVerification(manifest, reached, wanted, ())
+
+    def _passes_at_once(self, manifest: Manifest, wanted: Level) -> bool:
+        if (point := self.open_for_one_pass(manifest)) is None:
+            return False
+        try:
+            (self._rebuild if wanted >= Level.REBUILT else self._merge)(point)
+        except UNREADABLE:
+            return False
+        return True
 
     def _check_listed(self, manifest: Manifest) -> list[Finding]:
         parts: list[RunReference | SlotReference] = [*manifest.runs, *self._slots(manifest)]
@@ -231,35 +254,32 @@ class PointVerifier:
         return None
 
     def _check_coherent(self, manifest: Manifest) -> list[Finding]:
-        self._progress.begin(f"merging {manifest.id}", None)
         try:
-            point = PointReader(self._repository, manifest, self.listed)
-            revisions = None
-            if native.absent is None:
-                revisions = proven_revisions(point, self._spill, self._entropy, self._progress)
-            if revisions is None:
-                revisions = point.proven_revisions()
-            for _ in point.entries():
-                pass
+            self._merge(VerifyingReader(self._repository, manifest, self.listed))
         except (*_DAMAGE, errors.PointUnproven) as problem:
             return [POINT_INCOHERENT.at(manifest.where, str(problem))]
-        floor = max(point.facts.compact_revision, 1)
-        missing = point.facts.revision - floor - revisions
-        if missing > 0 and point.facts.revision > point.facts.compact_revision:
-            return [
-                POINT_INCOHERENT.at(
-                    manifest.where, f"number of revisions that are missing after revision {floor}: {missing}"
-                )
-            ]
         return []
 
     def _check_rebuilt(self, manifest: Manifest) -> list[Finding]:
         try:
-            point = PointReader(self._repository, manifest, self.listed)
-            rebuild(point, spill=self._spill, entropy=self._entropy, progress=self._progress)
+            self._rebuild(PointReader(self._repository, manifest, self.listed))
         except (*_DAMAGE, errors.PointUnproven, errors.FormatInvalid) as problem:
             return [POINT_NOT_REBUILT.at(manifest.where, str(problem))]
         return []
+
+    def _merge(self, point: VerifyingReader) -> None:
+        self._progress.begin(f"merging {point.manifest.id}", None)
+        revisions = None
+        if native.absent is None:
+            revisions = proven_revisions(point, self._spill, self._entropy, self._progress)
+        if revisions is None:
+            revisions = point.proven_revisions()
+        for _ in point.entries():
+            pass
+        point.require_revisions(revisions)
+
+    def _rebuild(self, point: PointReader) -> None:
+        rebuild(point, spill=self._spill, entropy=self._entropy, progress=self._progress)
 
 
 def _check_run(point: PointReader, run: RunReference) -> None:

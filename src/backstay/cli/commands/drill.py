@@ -33,7 +33,7 @@ from backstay.errors import KEY_UNAVAILABLE, ExitStatus, RepositoryMissing
 from backstay.errors.findings import Finding
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.verification_results import DRILLED
-from backstay.repository.points.reader import PointReader
+from backstay.repository.points.reader import VerifyingReader
 from backstay.repository.points.selection import choose_point
 from backstay.resolve.breaks import warn_of
 from backstay.resolve.buckets import explain_address, local_snapshot
@@ -172,7 +172,7 @@ def _drill_repository(
     """
     reports: list[DrillReport] = []
 
-    def drilled(reader: PointReader) -> DrillReport:
+    def drilled(reader: VerifyingReader) -> DrillReport:
         reports.append(run(reader))
         return reports[0]
 

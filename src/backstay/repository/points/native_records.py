@@ -20,7 +20,7 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import translated
 from backstay.errors.known_values import with_known_values
 from backstay.formats.bbolt import Buffer, Grown
-from backstay.repository.points.reader import PointReader, vanished_records
+from backstay.repository.points.reader import PointReader, VerifyingReader, vanished_records
 from backstay.repository.points.source import (
     DOOMED,
     NEWEST,
@@ -82,57 +82,46 @@ def sorted_point(
     Records that do not fit in memory are in a temporary file in the directory `spill`, which `stack` closes. Raises the errors of
     reading runs, and `POINT_UNPROVEN`.
     """
-    is_state = point.manifest.is_state_only
     with translated(spill):
-        merger = _merged(
-            point, until, _spilling(spill, stack), entropy, progress, is_state=is_state, is_digested=is_digested
-        )
+        merger = _merged(point, until, _spilling(spill, stack), entropy, progress, is_digested=is_digested)
         if merger is None:
             return None
-        if is_digested:
-            point.require_digest(merger.digest)
         leases = set(merger.leases)
         return SortedPoint(merger.records(point.facts.compact_revision), leases)
 
 
 def proven_revisions(point: PointReader, spill: Path, entropy: Entropy, progress: Progress) -> int | None:
-    """Does the same as `PointReader.proven_revisions`.
-
-    Returns None for a wrong digest or unusual data. Then call the method of `PointReader`, whose error names the cause. Raises the
-    errors of reading runs.
-    """
-    facts, revisions = point.facts, 0
-    wanted = [(True, facts.state_digest)]
-    if not point.manifest.is_state_only:
-        wanted.append((False, facts.records_digest))
-    for is_state, digest in wanted:
-        with translated(spill), tempfile.TemporaryFile(dir=spill) as file:
-            merger = _merged(point, 0, file.fileno(), entropy, progress, is_state=is_state, is_digested=True)
-        if merger is None or merger.digest != digest:
-            return None
-        revisions = merger.revisions
-    return revisions
+    """Does the same as `PointReader.proven_revisions`."""
+    with translated(spill), tempfile.TemporaryFile(dir=spill) as file:
+        merger = _merged(point, 0, file.fileno(), entropy, progress, is_digested=True)
+    return None if merger is None else merger.revisions
 
 
 def _merged(
-    point: PointReader,
-    until: int,
-    spill: int,
-    entropy: Entropy,
-    progress: Progress,
-    *,
-    is_state: bool,
-    is_digested: bool,
+    point: PointReader, until: int, spill: int, entropy: Entropy, progress: Progress, *, is_digested: bool
 ) -> native.extension.PointMerger | None:
-    """The records of the state of `point`, or all its records, up to `until`; None if Python must process them."""
-    readers = point.chain() if is_state else [*point.chain(), *point.histories()]
+    """The records of `point.everything` up to `until`, with the same proofs; None if Python must process them."""
+    is_state, chain = point.manifest.is_state_only, point.chain()
+    histories = [] if is_state else point.histories()
+    readers = [*chain, *histories]
     merger = _merger(point, readers, until, spill, entropy(_KEY_SIZE), is_state=is_state, is_digested=is_digested)
+    checks_state = isinstance(point, VerifyingReader) and not is_state
+    if checks_state:
+        if vanished_records(histories):  # the merger has one list for all runs
+            return None
+        merger.check_state(len(chain))
     with ExitStack() as stack:
         pool = ThreadPoolExecutor(1, thread_name_prefix="backstay-frames")
         stack.callback(pool.shutdown, cancel_futures=True)
         for size in _merge_frames(merger, readers, pool):
             progress.advance(size)
-    return None if merger.is_unusual else merger
+    if merger.is_unusual:
+        return None
+    if is_digested:
+        point.require_digest(merger.digest)
+        if checks_state:
+            point.require_digest(merger.state_digest, is_state=True)
+    return merger
 
 
 def _merge_frames(

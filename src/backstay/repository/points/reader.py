@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from itertools import groupby
+from operator import attrgetter
 
 from backstay import errors
 from backstay.blobs import BlobStore
@@ -25,6 +27,8 @@ from backstay.repository.run.reader import WINDOW_BYTES, RunReader
 _ALL_WINDOWS = 48 << 20
 _SMALLEST_WINDOW = 256 << 10
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
+RESTORED_CLASSES = (*_CHAIN, ObjectClass.HISTORY, ObjectClass.ENTRIES)
+"""The classes of the runs that a restore reads."""
 
 
 class PointReader:
@@ -121,10 +125,7 @@ class PointReader:
     def proven_revisions(self) -> int:
         """Read all records, and count the revisions above the compact revision. Raises `POINT_UNPROVEN`."""
         floor = max(self.facts.compact_revision, 1)
-        revisions = {record.main for record in self.everything() if record.main > floor}
-        for _ in self.state():
-            pass
-        return len(revisions)
+        return len({record.main for record in self.everything() if record.main > floor})
 
     def newest(self, key: bytes) -> StoredRecord | None:
         """The newest record of one key; None if the key does not exist at the point. Reads at most one frame of each run.
@@ -190,6 +191,12 @@ class PointReader:
             yield record
         self._require(total.text, wanted, what)
 
+    def require_revisions(self, found: int) -> None:
+        """Raise `POINT_UNPROVEN` unless each revision above the compact revision has a record. `found` of them have one."""
+        floor = max(self.facts.compact_revision, 1)
+        if (missing := self.facts.revision - floor - found) > 0:
+            raise self._unproven(f"number of revisions that are missing after revision {floor}: {missing}")
+
     def require_digest(self, found: str, *, is_state: bool = False) -> None:
         """Raise `POINT_UNPROVEN` unless `found` is the digest of `everything`, or with `is_state` that of `state`."""
         if is_state or self.manifest.is_state_only:
@@ -207,6 +214,34 @@ class PointReader:
         return errors.POINT_UNPROVEN.error(
             f"the backup {self.manifest.id} cannot be read completely", where=self.manifest.where, why=why
         )
+
+
+class VerifyingReader(PointReader):
+    """A reader whose one pass over all records also proves the SHA-256 of each run, and the state without the history."""
+
+    def run(self, reference: RunReference) -> RunReader:
+        reader = super().run(reference)
+        reader.checks_name = True
+        return reader
+
+    def everything(self) -> Iterator[StoredRecord]:
+        if self.manifest.is_state_only:
+            yield from self.state()
+            return
+        chain, histories = self.chain(), self.histories()
+        merged = merge.merged([self._proving_state(chain), *(reader.records() for reader in histories)])
+        records = merge.everything(merged, self.facts.rule, vanished_records([*chain, *histories]))
+        yield from self._proven(records, self.facts.records_digest, "records")
+
+    def _proving_state(self, chain: list[RunReader]) -> Iterator[StoredRecord]:
+        """All records of `chain`. Raises `POINT_UNPROVEN` at the end if the digest of their state is wrong."""
+        total, vanished = DigestSum(), vanished_records(chain)
+        for _, versions in groupby(merge.merged(reader.records() for reader in chain), attrgetter("key")):
+            for newest in versions:
+                yield newest
+            if not newest.tombstone and (newest.main, newest.sub) not in vanished:
+                total.add(record_digest(newest))
+        self.require_digest(total.text, is_state=True)
 
 
 def vanished_records(readers: Iterable[RunReader]) -> frozenset[tuple[int, int]]:

@@ -23,7 +23,7 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
 from backstay.history.events import find_events, one_per_event
-from backstay.repository.notes.verification_results import DRILLED
+from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 from backstay.text.plural import counted
 from backstay.text.values import size_text
 
@@ -147,7 +147,9 @@ def _own_lines(own: OwnMaintenance | None) -> list[str]:
     if (drilled := own.drilled) is not None:
         server = drilled.engine.rpartition(", ")[2]
         how = "the restored file has the right hashes, but no etcd has served it"
-        if drilled.level == DRILLED:
+        if server.endswith(SAME_FILE):
+            how = f"the same file that {server.removesuffix(SAME_FILE)} has just started on"
+        elif drilled.level == DRILLED:
             how = f"{server} started on it and has all data"
         lines.append(f"drill in {drilled.seconds:.1f} s: {how}")
     if own.delete_failure is not None:
