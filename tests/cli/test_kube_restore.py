@@ -20,7 +20,11 @@ import pytest
 
 from backstay import connect
 from backstay.cli.app import run
+from tests.support.backups.assessed_host import FLAG, KEYS
 from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.kubernetes.encrypted_values import configuration, encrypt
 from tests.support.kubernetes.small_api_server import SmallApiServer
 from tests.support.kubernetes.small_cluster import (
     ALL,
@@ -771,6 +775,36 @@ def test_no_operator_is_woken_while_a_secret_that_cannot_be_decoded_is_missing(
     assert "it may own Secret shop/order-password" in said and "--exclude secrets" in said
     assert restore(server, source, *words, "-y", "--exclude", "secrets") == 0
     assert server.find("orders", "first", "shop")
+
+
+@pytest.mark.parametrize("place", ["host", "backup"])
+def test_secrets_come_back_with_the_key_that_the_host_or_the_backup_has(
+    place: str, server: SmallApiServer, etcd: EtcdProcess, newest_peer: Peer, tmp_path: Path
+) -> None:
+    """Both keys have one name, as after a tool has overwritten the file."""
+    right, wrong = "aescbc:one:a", "aescbc:one:b"
+    secret = made("Secret", "till", data={"code": "MTIzNA=="})
+    put_all(etcd, SHOP)
+    with connect(etcd.endpoint) as client:
+        client.put(key_of(secret), encrypt(right, key_of(secret).encode(), json.dumps(secret).encode()))
+    plane = ControlPlane(tmp_path / "host", newest_peer)
+    plane.write_manifest("kube-apiserver", [*plane.commands()["kube-apiserver"], FLAG])
+    environment = {
+        "BACKSTAY_HOST_ROOT": str(plane.root),
+        "BACKSTAY_STATE_DIR": str(tmp_path / "state"),
+        "BACKSTAY_ENDPOINTS": server.etcd,
+        "KUBECONFIG": str(server.kubeconfig),
+    }
+    near = str(tmp_path / "near")
+    assert run(["init", near, "--new-identity", f"{near}.key", "--recovery-kit", f"{near}.txt"], environment) == 0
+    plane.path(KEYS).write_text(configuration(right if place == "backup" else wrong))
+    run(["backup", near, "--with-companions", KEYS], environment)
+    with connect(etcd.endpoint) as client:
+        client.delete(key_of(secret))
+    plane.path(KEYS).write_text(configuration(right if place == "host" else wrong))
+
+    assert run(["kube", "restore", near, "--at", "latest", "-n", "shop", "--wait", "0s", "-y"], environment) == 0
+    assert server.find("secret", "till", "shop")["data"] == secret["data"]
 
 
 def test_an_object_that_cannot_be_decoded_may_have_the_selected_labels(server: SmallApiServer, tmp_path: Path) -> None:

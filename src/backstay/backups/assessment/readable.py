@@ -7,13 +7,13 @@ For the values of an API server on another host, any stored copy of its Encrypti
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay import errors
 from backstay.backups.assessment.findings import BACKUP_UNREADABLE
-from backstay.backups.companions.paths import has_cluster_keys, has_encryption_keys
+from backstay.backups.companions.paths import encryption_configurations, has_cluster_keys
 from backstay.backups.create.settings import BackupSettings
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
@@ -23,7 +23,6 @@ from backstay.kube.keys import PREFIXES
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.sources.key_text import key_text
-from backstay.text.encoding import decode_text
 from backstay.text.plural import counted
 
 if TYPE_CHECKING:
@@ -42,7 +41,7 @@ class Readable(NamedTuple):
 
 def check_readable(store: OpenedStore, files: Sequence[CompanionFile], settings: BackupSettings) -> Readable:
     """Decrypt every encrypted value of `store` with the EncryptionConfigurations among `files`."""
-    stored = list(_configurations(files))
+    stored = list(encryption_configurations(files))
     server = _api_server(files, settings)
     own = next((text for text in stored if server is None or text == server.text), "")
     prefixes = PREFIXES if server is None else tuple({server.etcd_prefix, *PREFIXES})
@@ -66,13 +65,6 @@ def check_readable(store: OpenedStore, files: Sequence[CompanionFile], settings:
         is_of_server = not lost.keys().isdisjoint(of_server)
         return Readable(Answer.NO, (_finding(lost, server if is_of_server else None, settings),))
     return Readable(Answer.ELSEWHERE if is_elsewhere or wanted else Answer.YES, secrets=secrets)
-
-
-def _configurations(files: Sequence[CompanionFile]) -> Iterator[str]:
-    for file in files:
-        if has_encryption_keys(file.listed.kind, file.content):
-            with suppress(UnicodeError):  # such as an editor's swap file
-                yield decode_text(file.content)
 
 
 def _api_server(files: Sequence[CompanionFile], settings: BackupSettings) -> HostKeys | None:

@@ -5,8 +5,14 @@ This module has only the table, because every command that reads backstay.toml l
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from backstay.text.encoding import decode_text
+
+if TYPE_CHECKING:
+    from backstay.repository.points.companions import CompanionFile
 
 PKI = "pki"
 ENCRYPTION = "encryption-configuration"
@@ -95,3 +101,11 @@ def has_cluster_keys(paths: Iterable[str]) -> bool:
 def has_encryption_keys(kind: str, content: bytes) -> bool:
     """Whether a companion is an EncryptionConfiguration. A copy that no flag names has another `kind`."""
     return bool(content) and (kind == ENCRYPTION or (b"EncryptionConfig" in content and b"providers" in content))
+
+
+def encryption_configurations(files: Iterable[CompanionFile]) -> Iterator[str]:
+    """The text of each EncryptionConfiguration among `files`."""
+    for file in files:
+        if has_encryption_keys(file.listed.kind, file.content):
+            with suppress(UnicodeError):  # such as an editor's swap file
+                yield decode_text(file.content)

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.companions.paths import has_encryption_keys
+from backstay.backups.companions.paths import encryption_configurations
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form
 from backstay.crypto.key_slots import AgeIdentity
@@ -203,11 +203,7 @@ class RecoverySources(Closing):
         self._progress.begin("looking for encryption keys in the backups", None)
         for read in (first, *(read for backups in self._listed_backups for read in backups.saved_files())):
             if not isinstance(files := caught(read), BackstayError):
-                yield from (
-                    file.content.decode(errors="replace")
-                    for file in files
-                    if has_encryption_keys(file.listed.kind, file.content)
-                )
+                yield from encryption_configurations(files)
         for folder in self._plain_folders:
             yield from configurations_in(folder, self._sources.access.identities())
 

@@ -48,6 +48,8 @@ class KubeSettings:
     kubernetes_version: str = ""
     prefixes: tuple[str, ...] = ()
     with_managed_fields: bool = True
+    known_keys: Decryption | None = None
+    """They decrypt the values if --encryption-config names no EncryptionConfiguration."""
 
     @contextmanager
     def open(self, source: str, reporting: Reporting, *, at: str | None = None) -> Iterator[Objects]:
@@ -118,8 +120,8 @@ class KubeSettings:
             yield objects, None
 
     def decryption(self) -> Decryption | None:
-        """The providers of --encryption-config, or None. Raises `ENCRYPTION_CONFIG_INVALID`."""
-        return decryption_of(self._files()[1], self.kms_keys, self.kms_socket)
+        """The providers of --encryption-config, or else `known_keys`. Raises `ENCRYPTION_CONFIG_INVALID`."""
+        return decryption_of(self._files()[1], self.kms_keys, self.kms_socket) or self.known_keys
 
     @property
     def store_keys(self) -> Sequence[Path]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -151,6 +152,7 @@ def command(
     from backstay.kube.restore.restore import Restore
     from backstay.kube.restore.selection import Wanted
     from backstay.kube.restore.steps import Action
+    from backstay.resolve.known_keys import KnownKeys
     from backstay.resolve.secured_history import RESTORE_DIRECTORY
 
     try:
@@ -178,6 +180,7 @@ def command(
         as_copy = (
             fragment(" -n {} --to-namespace {}", namespace, to_namespace) if namespace and to_namespace else NO_COMMAND
         )
+        kube = replace(kube, known_keys=KnownKeys(kube.sources, source))
         typed, finder = kube, StateFinder(call, kube, source, target, as_copy)
         if missing_in is not None:
             choice = finder.as_typed()

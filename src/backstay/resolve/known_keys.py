@@ -1,0 +1,75 @@
+"""The EncryptionConfigurations that need no option: that of this host's API server, and those in the backups of a repository."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import suppress
+
+from backstay import errors
+from backstay.kube.encryption.decryption import Decryption, label_of
+from backstay.kube.values import Problem
+from backstay.resolve.host_root import host_root
+from backstay.resolve.repositories import opened_repository
+from backstay.resolve.sources import Sources, find_repository
+from backstay.telemetry import SilentReporter
+
+
+class KnownKeys(Decryption):
+    """Reads one more configuration whenever those read so far cannot decrypt a value."""
+
+    def __init__(self, sources: Sources, source: str) -> None:
+        super().__init__({})
+        self._read: list[Decryption] = []
+        self._unread = _configurations(sources, source)
+        self._lock = threading.Lock()
+
+    def open(self, etcd_key: bytes, group_resource: str, value: bytes) -> bytes | Problem:
+        with self._lock:
+            for keys in self._each():
+                if isinstance(opened := keys.open(etcd_key, group_resource, value), bytes):
+                    return opened
+        return Problem("encrypted", label_of(value))
+
+    def _each(self) -> Iterator[Decryption]:
+        yield from self._read
+        for keys in self._unread:
+            self._read.append(keys)
+            yield keys
+
+
+def _configurations(sources: Sources, source: str) -> Iterator[Decryption]:
+    from backstay.backups.companions.host_keys import read_host_keys
+    from backstay.host.discovery import HostFiles, discover
+    from backstay.kube.encryption import plugin_at, read_configuration
+
+    root = host_root(sources.access.environment)
+    if (own := read_host_keys(HostFiles(root), discover(root))) is not None and own.text:
+        with suppress(errors.EncryptionConfigInvalid):
+            yield read_configuration(own.text, own.path, connect=plugin_at)
+    for text in _saved(sources, source):
+        with suppress(errors.EncryptionConfigInvalid):  # no plugin is asked: a backup may name any socket
+            yield read_configuration(text, source)
+
+
+def _saved(sources: Sources, source: str) -> list[str]:
+    """The texts in the backups that can be read with the identities at hand, the newest first."""
+    from backstay.backups.companions.paths import encryption_configurations
+    from backstay.crypto.object_encryption import ObjectClass
+    from backstay.repository.lineage.catalogue import read_catalogue
+    from backstay.repository.points.companions import companions_of, contents_of
+    from backstay.repository.points.reader import PointReader
+
+    if (found := find_repository(source, sources.access)) is None:
+        return []
+    location, _, access = found
+    texts: list[str] = []
+    with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
+        points = read_catalogue(repository).of_cluster(sources.cluster)
+        sets = {run.name: point for point in points for run in point.of_kind(ObjectClass.COMPANIONS)}
+        for point in reversed(sets.values()):
+            with suppress(errors.BackstayError):  # another backup may have the same keys
+                reader = PointReader(repository, point)
+                if (listing := companions_of(reader)) is not None:
+                    texts += encryption_configurations(contents_of(reader, listing, access.identities()))
+    return list(dict.fromkeys(texts))
