@@ -167,6 +167,12 @@ def test_the_files_follow_the_flags_and_the_mounts(host: AssessedHost) -> None:
     assert host.warnings()["companion-left-out"]["subject"] == "/etc/haproxy/haproxy.cfg"
 
 
+def test_the_backups_of_a_test_run_have_their_certificates_and_keys(host: AssessedHost) -> None:
+    assert host.run("run", "--test") == 0, host.out
+    assert host.answers("readable") == host.answers("complete") == ["yes", "yes"]
+    assert KEYS in stored_paths(host)
+
+
 def test_a_plain_backup_without_its_certificates_is_incomplete(host: AssessedHost) -> None:
     assert host.run("run", "--now") == 0, host.out
     assert f"{PKI}/etcd/ca.crt" in stored_paths(host)
@@ -288,6 +294,21 @@ def test_mounted_files_are_stored_or_named(host: AssessedHost) -> None:
     host.plane.write_manifest("haproxy", ["haproxy"], mounts={path: path for path in wanted})
     assert host.run("run", "--now") == 0
     assert wanted <= stored_paths(host)
+
+
+@pytest.mark.parametrize("answer", ['given_up = ["/srv/cache"]', 'companions = ["kubeadm", "/srv/cache/0"]'])
+def test_a_large_mounted_directory_is_named_until_a_person_decides(host: AssessedHost, answer: str) -> None:
+    host.plane.kubelet.pause()
+    for number in range(201):
+        write_file(host, f"/srv/cache/{number}")
+    host.plane.write_manifest("registry", ["registry"], mounts={"/cache": "/srv/cache"})
+    assert host.run("run", "--now") == 3
+    assert host.answers("complete") == ["no", "no"]
+    assert host.warnings()["companion-left-out"]["subject"] == "/srv/cache"
+
+    host.edit('companions = ["kubeadm"]', answer if "companions" in answer else f'companions = ["kubeadm"]\n{answer}')
+    assert host.run("run", "--now") == 0, host.out
+    assert (host.warnings(), "/srv/cache/1" in stored_paths(host)) == ({}, False)
 
 
 def test_recover_finds_keys_that_were_stored_by_path(host: AssessedHost) -> None:

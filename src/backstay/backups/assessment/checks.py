@@ -29,8 +29,13 @@ class Assessed(NamedTuple):
 
 
 def assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -> Assessed:
-    """Read the companions, and judge the backup of `store`. All copies of one source share the result."""
-    return source.computing.once(assess, lambda: _assess(source.current, store, settings))
+    """Read the companions, and judge the backup of `store`. The copies of one source share the result.
+
+    The trial backup of `run --test` does not, because it has no companions.
+    """
+    return source.computing.once(
+        (assess, settings.cluster, *settings.companions), lambda: _assess(source.current, store, settings)
+    )
 
 
 def _assess(current: Answer, store: OpenedStore, settings: BackupSettings) -> Assessed:

@@ -86,16 +86,27 @@ class _Finder:
     def __init__(self, root: Path, found: EtcdHost | None = None) -> None:
         self.files = HostFiles(root)
         self.kinds: dict[str, str] = {}
-        self.findings: list[Finding] = []
         self.is_forbidden = False
         self._found = found
+        self._problems: list[Finding] = []
+        self._too_large: list[Place] = []
+
+    @property
+    def findings(self) -> list[Finding]:
+        """What is left out. A large directory is not, if a person has chosen the files to store from it."""
+        left = (
+            place
+            for place in self._too_large
+            if not any(Path(path).is_relative_to(place.pattern) for path in self.kinds)
+        )
+        return [*self._problems, *map(_of_too_large, left)]
 
     def add_available(self, wanted: Sequence[str]) -> None:
         for word in wanted:
             try:
                 self.add(word)
             except errors.CompanionUnreadable as problem:
-                self.findings.append(_left_out(problem))
+                self._problems.append(_left_out(problem))
 
     def add(self, word: str) -> None:
         if word in LAYOUTS:
@@ -111,7 +122,8 @@ class _Finder:
     def _add_layout(self, name: str) -> None:
         self._found = self._found or discover(self.files.root)
         places, found, missing = places_of(name, self.files, self._found), dict[str, str](), dict[str, Place]()
-        for place in places:
+        self._too_large += (place for place in places if place.is_too_large)
+        for place in (place for place in places if not place.is_too_large):
             for path in self._matches(place.pattern):
                 found.setdefault(path, place.kind)
             if place.named_by and not self.files.is_file(self._with_targets(place.pattern)[-1]):
@@ -127,8 +139,8 @@ class _Finder:
             )
         # A path that the user names has the kind `other`, but a restore looks for the real kind.
         self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
-        self.findings += [LAYOUT_INCOMPLETE.at(name, f"no {kind} ({examples.get(kind)})") for kind in lacking]
-        self.findings += map(_of_missing, missing.values())
+        self._problems += [LAYOUT_INCOMPLETE.at(name, f"no {kind} ({examples.get(kind)})") for kind in lacking]
+        self._problems += map(_of_missing, missing.values())
 
     def _add_path(self, word: str) -> None:
         host = self.files.path(word)
@@ -175,7 +187,7 @@ class _Finder:
     def _notice(self, problem: OSError) -> None:
         if isinstance(problem, PermissionError):
             self.is_forbidden = True
-            self.findings.append(COMPANION_LEFT_OUT.at(str(problem.filename), problem.strerror or str(problem)))
+            self._problems.append(COMPANION_LEFT_OUT.at(str(problem.filename), problem.strerror or str(problem)))
 
 
 def _of_missing(place: Place) -> Finding:
@@ -185,6 +197,14 @@ def _of_missing(place: Place) -> Finding:
         f"{place.named_by} names this file, but the file does not exist{loss}",
         remedy="put the file back, or run the backup on a host that has it; for a pod, add its path to `companions` in "
         "backstay.toml, so that it is mounted. If no restore needs it, add its path to `given_up` there",
+    )
+
+
+def _of_too_large(place: Place) -> Finding:
+    return COMPANION_LEFT_OUT.at(
+        place.pattern,
+        f"{place.named_by} mounts this directory, which is too large to be stored unasked",
+        remedy="in backstay.toml, add the files that a new machine needs to `companions`, or else the directory to `given_up`",
     )
 
 

@@ -69,18 +69,19 @@ _OF_SYSTEM = re.compile(
 )
 """Mounts that every machine has of its own, and that a recovery must not replace."""
 _MOST_SETTINGS, _MOST_SETTINGS_BYTES = 200, 8 << 20
-"""A mounted directory with more holds a pod's data, and not its settings."""
+"""A mounted directory with more may hold a pod's data, so a person decides whether it is stored."""
 
 
 class Place(NamedTuple):
     """A file or a pattern, and the kind of its files. `DIRECTORY/**` matches everything below the directory.
 
-    `named_by` is set for a file that must exist, and says which setting names it.
+    `named_by` is set for a file that must exist, and says which setting names it. A directory that `is_too_large` is not stored.
     """
 
     pattern: str
     kind: str
     named_by: str = ""
+    is_too_large: bool = False
 
 
 def places_of(layout: str, files: HostFiles, found: EtcdHost) -> list[Place]:
@@ -250,10 +251,12 @@ def _of_mounts(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
                 for path in (posixpath.normpath(mount.outside) for mount in container.mounts if mount.outside):
                     if _OF_SYSTEM.fullmatch(path):
                         continue
+                    named = Place(path, CONFIGURATION, f"the static pod {container.name}")
                     if files.is_file(path) or not (programs or os.path.exists(files.path(path))):
-                        yield Place(path, CONFIGURATION, f"the static pod {container.name}")
-                    elif not programs and _has_only_settings(files, path):
-                        yield Place(f"{path}/**", CONFIGURATION)
+                        yield named
+                    elif not programs:
+                        is_small = _has_only_settings(files, path)
+                        yield Place(f"{path}/**", CONFIGURATION) if is_small else named._replace(is_too_large=True)
 
 
 def _has_only_settings(files: HostFiles, directory: str) -> bool:
