@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import textwrap
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -13,7 +14,9 @@ from backstay.cli.context import Call
 from backstay.cli.options.hosts import connected_hosts, refuse_other_options
 from backstay.config.model import Cluster
 from backstay.config.parser import load
+from backstay.crypto.signatures import SigningKey, read_signing_key
 from backstay.errors import ExitStatus
+from backstay.host.commands import run_command
 from backstay.https.loopback import is_loopback
 from backstay.remote.deployment import HostPlan, Setup, Started, deploy_host, plan_hosts
 from backstay.resolve.repositories import read_root_key
@@ -37,7 +40,7 @@ def start_hosts(
         raise errors.USAGE.error("--hosts needs --start", next_step="add --start, or --dry-run to see the plan")
     chosen = named_cluster(load(file), cluster, file)
     beside = (file.resolve().with_name(f"recovery-{name}.txt") for name in chosen.places)
-    kits = [read_root_key(kit) for kit in (*kit_files, *filter(Path.exists, beside))]
+    kits = [*map(read_root_key, kit_files), *map(_read_kit, filter(Path.exists, beside))]
     setup = Setup(configuration=decode_text(file.read_bytes()), cluster=chosen.name, metrics_dir=metrics_dir)
     _warn_of_single_member(chosen, call)
     started: dict[str, Started] = {}
@@ -67,6 +70,15 @@ def start_hosts(
         lambda: _text(plans, started),
     )
     return ExitStatus.WARNINGS if any(result.has_warnings for result in started.values()) else ExitStatus.OK
+
+
+def _read_kit(file: Path) -> SigningKey:
+    """The root key in a kit of `config init`. That command runs with sudo, and this one without, so the kit may be root's."""
+    if not os.access(file, os.R_OK):
+        read = run_command(["sudo", "cat", "--", str(file)], variables=("SUDO_ASKPASS",), timeout=None)
+        if read.returncode == 0:
+            return read_signing_key(read.stdout, str(file))
+    return read_root_key(file)
 
 
 def _warn_of_single_member(cluster: Cluster, call: Call) -> None:
