@@ -319,12 +319,17 @@ class ClusterStatus:
 
     @property
     def troubles(self) -> tuple[Finding, ...]:
-        """The findings that rule out OK, the most urgent first. A storage that was not read may explain the others."""
+        """The findings that rule out OK, the most urgent first.
 
-        def urgency(finding: Finding) -> tuple[bool, bool, Severity, bool]:
+        A storage that was not read may explain the others, and a rebuilt machine may explain that.
+        """
+
+        def urgency(finding: Finding) -> tuple[bool, bool, bool, Severity, bool]:
+            is_rebuilt = self.causes.get(finding) == Cause(errors.RECOVERY_UNFINISHED.code)
             is_loss = finding.code == HISTORY_BREAK.code and not isinstance(finding, Suspicion)
             is_unread = finding.code in (COPY_TAMPERED.code, COPY_UNREACHABLE.code)
-            return is_loss, is_unread, finding.severity, finding.code in (HISTORY_BREAK.code, ATTEMPT_FAILED.code)
+            is_news = finding.code in (HISTORY_BREAK.code, ATTEMPT_FAILED.code)
+            return is_loss, is_rebuilt, is_unread, finding.severity, is_news
 
         troubles = (finding for finding in self.findings if finding.severity > Severity.NOTE)
         return tuple(sorted(troubles, key=urgency, reverse=True))

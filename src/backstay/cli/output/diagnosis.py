@@ -38,6 +38,8 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
         (_, command), (_, acceptance) = event.steps()
         warned = f"{warning.evidence}. {event.protection(facts.now)}"
         task = "; ".join(filter(None, (f"if that was intended: `{acceptance}`", task)))
+    elif warning is not None:
+        task = task or warning.remedy
     answer = [
         *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
         *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),

@@ -5,45 +5,97 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.deploy.environment import storage_variables
-from backstay.config.model import Cluster, Form
+from backstay.blobs import parse_location
+from backstay.config.model import Cluster, Form, RepositoryEntry
+from backstay.config.search_path import SYSTEM
 from backstay.crypto.signatures import SigningKey, read_signing_keys
-from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
+from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.host import Host
 from backstay.resolve.recovery.configured_backups import host_configuration
 from backstay.resolve.repositories import Access
-from backstay.runtime.workers import outcome
+from backstay.runtime.workers import ThreadedWorkers, outcome
+
+_ANSWER_SECONDS = 5.0
 
 
-def setup_reminders(access: Access, host: Host) -> list[str]:
-    """What a person has to run on the new `host`, a line for each command."""
+def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
+    """What a person has to run on a rebuilt `host`, a line for each command. `is_new`: `recover` has installed its files."""
     located = outcome(lambda: host_configuration(access.config, access.environment, host))
     if located is None or isinstance(located, errors.BackstayError):
         task = (
             "unless a CronJob makes the backups, copy backstay.toml to /etc/backstay, and run "
             "`sudo backstay admit NAME --root-key KIT` for each repository, then `sudo backstay deploy systemd --start`"
         )
-        return [advice(task)]
-    _, configuration = located
-    commands = (command for cluster in configuration.clusters.values() for command in setup_commands(cluster, access))
-    return [f"to make backups again, run `{command}`" for command in commands]
+        return [advice(task)] if is_new else []
+    file, configuration = located
+    own = replace(access, config=str(file)).of(configuration)
+    clusters = (cluster for cluster in configuration.clusters.values() if is_new or lacks_all_keys(cluster, own))
+    reminders = []
+    for cluster in clusters:
+        reminders += filter(None, [mount_first(cluster)])
+        reminders += (f"to make backups again, run `{command}`" for command in setup_commands(cluster, own))
+    return reminders
+
+
+def lacks_all_keys(cluster: Cluster, access: Access) -> bool:
+    """Whether this host has no signing key for `cluster`, as after a person has put its files on a new machine."""
+    return bool(_repositories(cluster)) and not _count_keys(access)
+
+
+def has_all_keys(cluster: Cluster, access: Access) -> bool:
+    """Whether this host has as many signing keys as `cluster` has repositories."""
+    return _count_keys(access) >= len(_repositories(cluster))
 
 
 def setup_commands(cluster: Cluster, access: Access) -> list[Command]:
-    """`admit` for each repository, then `deploy systemd`. The kits are looked for beside the identities of `access`."""
+    """`admit` for each repository, `init` for each that was lost with the old machine, then `deploy systemd`.
+
+    The kits are looked for beside the identities of `access`. `init` refuses a location that is not empty.
+    """
     schemes = {entry.location.partition("://")[0] for entry in cluster.repositories}
     variables = sorted(name for scheme in schemes for name in storage_variables(scheme, access.environment))
     sudo = fragment("sudo --preserve-env={} ", ",".join(variables)) if variables else fragment("sudo ")
-    names = [entry.name for entry in cluster.repositories if entry.form is Form.REPOSITORY]
+    names, lost = [entry.name for entry in _repositories(cluster)], _lost_repositories(cluster)
     given = [path for path in map(Path, access.identity_files) if path.is_file()]
-    admit = [suggest(OWN, "backstay admit {} --root-key {}", name, _kit(name, names, given)) for name in names]
-    deploy = suggest(OWN, "backstay deploy systemd {} --start", cluster.name)
-    return [fragment("{}{}", sudo, command) for command in (*admit, deploy)]
+    kept = [name for name in names if name not in lost]
+    commands = [suggest(OWN, "backstay admit {} --root-key {}", name, _kit(name, names, given)) for name in kept]
+    for name in lost:
+        has_model = bool(commands)  # `init` takes over the keys of a repository that this host writes to
+        identity = options("--new-identity", [] if has_model else [SYSTEM.with_name("operator.key")])
+        kit = SYSTEM.with_name(f"recovery-{name}.txt")
+        commands.append(suggest(OWN, "backstay init {} --recovery-kit {}{}", name, kit, identity))
+    commands.append(suggest(OWN, "backstay deploy systemd {} --start", cluster.name))
+    return [fragment("{}{}", sudo, command) for command in commands]
+
+
+def mount_first(cluster: Cluster) -> str:
+    """The warning that goes with `init`; empty if no repository is missing."""
+    names = " and ".join(_lost_repositories(cluster))
+    return names and f"{names} will be created anew. If its disk or share still exists, mount that instead"
+
+
+def _lost_repositories(cluster: Cluster) -> list[str]:
+    """The repositories whose directory does not exist. One on a share that does not answer is not among them."""
+    locations = {entry.name: parse_location(entry.location) for entry in _repositories(cluster)}
+    checks = {name: partial(os.path.lexists, at.path) for name, at in locations.items() if at.scheme == "file"}
+    return [name for name, exists in ThreadedWorkers().work(checks, _ANSWER_SECONDS).items() if exists is False]
+
+
+def _repositories(cluster: Cluster) -> list[RepositoryEntry]:
+    return [entry for entry in cluster.repositories if entry.form is Form.REPOSITORY]
+
+
+def _count_keys(access: Access) -> int:
+    return len(list(access.state_directory.glob("*/signing.key")))
 
 
 def root_keys_in(identities: Iterable[str]) -> list[SigningKey]:

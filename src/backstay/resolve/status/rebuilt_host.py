@@ -10,8 +10,11 @@ from backstay import errors
 from backstay.backups.agent.problems import Problem
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.backups.deploy.systemd_install import UNITS
-from backstay.config.model import Cluster, Form
+from backstay.config.model import Cluster
+from backstay.errors.suggest import fragment
 from backstay.resolve.repositories import Access
+
+_JOURNALS = "var/lib/backstay/recover"
 
 
 def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> list[Problem]:
@@ -19,32 +22,33 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
 
     Cron or another host may make them instead. So it also ends if the `newest` backup is a whole `interval` after the recovery.
     """
-    rebuilt = _time_of_rebuild(access)
+    if not os.path.isdir(access.root / _JOURNALS):  # most hosts, which then need not load the recovery
+        return []
+    from backstay.resolve.recovery.backup_setup import has_all_keys, lacks_all_keys, mount_first, setup_commands
+
+    rebuilt = _time_of_rebuild(access, is_by_hand=lacks_all_keys(cluster, access))
     if rebuilt is None or (newest is not None and newest > rebuilt + interval):
         return []
-    repositories = [entry for entry in cluster.repositories if entry.form is Form.REPOSITORY]
-    has_keys = len(list(access.state_directory.glob("*/signing.key"))) >= len(repositories)
+    has_keys = has_all_keys(cluster, access)
     if has_keys and (access.root / UNITS / f"{deployment_name(cluster.name)}.timer").exists():
         return []
-    from backstay.resolve.recovery.backup_setup import setup_commands
-
     *admit, deploy = setup_commands(cluster, access)
     lacking, commands = ("timer", [deploy]) if has_keys else ("signing key", [*admit, deploy])
     evidence = f"this machine was rebuilt on {rebuilt:%Y-%m-%d}, and makes no backups, because it has no {lacking}"
-    remedy = "run " + ", then ".join(f"`{command}`" for command in commands)
+    line = fragment(" && ".join(["{}"] * len(commands)), *commands)
+    remedy = ". Then ".join(filter(None, (mount_first(cluster), f"run `{line}`")))
     return [Problem(code=errors.RECOVERY_UNFINISHED.code, evidence=evidence, remedy=remedy)]
 
 
-def _time_of_rebuild(access: Access) -> datetime | None:
-    directory = access.root / "var/lib/backstay/recover"
-    if not os.path.isdir(directory):  # most hosts, which then need not load the recovery
-        return None
+def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:
+    """The time of the recovery that has installed this machine's files. If a person has done that, any recovery counts."""
     from backstay.recover import journal_lines
     from backstay.recover.states import NEW_HOST_STEP, State, state_of
 
     with suppress(OSError, errors.FormatInvalid):  # only root reads journals, and `doctor` reports a damaged one
-        for path in journal_lines.paths(directory, newest_first=True):
+        for path in journal_lines.paths(access.root / _JOURNALS, newest_first=True):
             lines = journal_lines.read(path)
-            if state_of(lines) is State.FINISHED and any(line.get("step") == NEW_HOST_STEP for line in lines):
+            is_rebuild = is_by_hand or any(line.get("step") == NEW_HOST_STEP for line in lines)
+            if is_rebuild and state_of(lines) is State.FINISHED:
                 return datetime.fromisoformat(lines[0]["at"])
     return None

@@ -262,7 +262,7 @@ class Conversation:
             for why in backup.problems
         )
         # A new host has no signing key yet, so it would be of no use to repeat the backup.
-        setup = setup_reminders(self.here.sources.access, self.here.tools.host) if self.recovery.was_new_host() else []
+        setup = setup_reminders(self.here.sources.access, self.here.tools.host, is_new=self.recovery.was_new_host())
         notes = report.notes if setup else (*report.notes, *failed)
         if isinstance(report, JoinReport):
             return replace(
