@@ -97,7 +97,9 @@ class Alertmanager(LoopbackServer):
 
 
 @contextmanager
-def web_hook(got: list[Any], port: int = 0, tls: ssl.SSLContext | None = None) -> Iterator[str]:
+def web_hook(
+    got: list[Any], port: int = 0, tls: ssl.SSLContext | None = None, host: str = "127.0.0.1"
+) -> Iterator[str]:
     """The address of a web hook that appends the JSON of each request to `got`."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -109,11 +111,11 @@ def web_hook(got: list[Any], port: int = 0, tls: ssl.SSLContext | None = None) -
         def log_message(self, format: str, *args: object) -> None:
             """Says nothing."""
 
-    with http.server.HTTPServer(("127.0.0.1", port), Handler) as server:
+    with http.server.HTTPServer((host, port), Handler) as server:
         if tls is not None:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
-            yield f"{'http' if tls is None else 'https'}://127.0.0.1:{server.server_port}/hook"
+            yield f"{'http' if tls is None else 'https'}://{host}:{server.server_port}/hook"
         finally:
             server.shutdown()

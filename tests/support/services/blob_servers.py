@@ -43,6 +43,9 @@ class ServerFailed(AssertionError):
 class LoopbackServer:
     """One process that listens on a port of its own; begins with `with`, ends with it."""
 
+    HOST = "127.0.0.1"
+    """A test with a private network may choose an address in that."""
+
     def __init__(self, tool: Tool, base: Path) -> None:
         self.tool = tool
         self.base = base
@@ -108,7 +111,7 @@ class LoopbackServer:
         deadline = time.monotonic() + READY_SECONDS
         while time.monotonic() < deadline and self._process.poll() is None:
             try:
-                with socket.create_connection(("127.0.0.1", self.port), timeout=1.0):
+                with socket.create_connection((self.HOST, self.port), timeout=1.0):
                     return True
             except OSError:
                 time.sleep(POLL_SECONDS)
@@ -136,12 +139,12 @@ class S3Server(LoopbackServer):
 
     def command(self) -> Sequence[str | Path]:
         keys = ("--access", self.ACCESS_KEY, "--secret", self.SECRET_KEY)
-        options = ("--port", f"127.0.0.1:{self.port}", "--quiet", *keys)
+        options = ("--port", f"{self.HOST}:{self.port}", "--quiet", *keys)
         return (self.tool.program, *options, "posix", *self._metadata, self.data)
 
     def location(self, prefix: str = "", bucket: str = BUCKET) -> str:
         """The location of a prefix in the bucket."""
-        return f"s3://{bucket}/{prefix}?endpoint=http://127.0.0.1:{self.port}"
+        return f"s3://{bucket}/{prefix}?endpoint=http://{self.HOST}:{self.port}"
 
     @property
     def environment(self) -> Mapping[str, str]:

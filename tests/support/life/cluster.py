@@ -1,0 +1,288 @@
+"""A control plane as kubeadm installs it: the real etcd and kube-apiserver as static pods, without controllers and workers."""
+
+from __future__ import annotations
+
+import base64
+import ssl
+import string
+from collections.abc import Sequence
+from datetime import timedelta
+
+import trustme
+import yaml
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import DATA, MANIFESTS, PKI
+from tests.support.kubernetes.encrypted_values import configuration
+from tests.support.life.client import ApiServer
+from tests.support.life.machine import CAPTURED, Machine, Screen, eventually, read_screen
+from tests.support.life.plans import Setup
+from tests.support.life.site import Site
+
+ENCRYPTION = "/etc/kubernetes/enc/enc.yaml"
+PASSWORD = "of-a-test"
+_ETCDCTL = (
+    f"/opt/etcd/etcdctl --endpoints https://127.0.0.1:2379 --cacert {PKI}/etcd/ca.crt "
+    f"--cert {PKI}/etcd/healthcheck-client.crt --key {PKI}/etcd/healthcheck-client.key"
+)
+_ETCD_CLIENTS = {"etcd/healthcheck-client": "kube-etcd-healthcheck-client", "apiserver-etcd-client": "kube-apiserver"}
+
+
+class Cluster:
+    """`members` are the machines with etcd. `api_machine` has the API server if that is apart from them."""
+
+    def __init__(self, setup: Setup, site: Site) -> None:
+        self.setup, self._site = setup, site
+        self._authority, self._etcd_authority = trustme.CA(), trustme.CA()
+        self._administrator = self._authority.issue_cert(
+            "admin", common_name="admin", organization_name="system:masters"
+        )
+        self._tls = ssl.create_default_context(cadata=self._authority.cert_pem.bytes().decode())
+        self._administrator.configure_cert(self._tls)
+        self._account_keys = [ec.generate_private_key(ec.SECP256R1())]
+        self._letters = iter(string.ascii_lowercase)
+        self.encryption_keys = [self.new_encryption_key()]
+        self.members = [site.boot(f"cp{number}", number) for number in range(1, setup.hosts + 1)]
+        self.api_machine = site.boot("api", 100) if setup.is_apart else None
+        self.numbers = iter(range(setup.hosts + 1, 100))
+        """For the names and addresses of further machines."""
+
+    def start(self) -> None:
+        for machine in self.members:
+            self._install_etcd(machine, "new")
+        self.await_etcd()
+        for machine in self.members if self.setup.hosts > 1 else ():  # one of the manual's best practices
+            manifest = self.stop(machine, "etcd")
+            machine.write(f"{MANIFESTS}/etcd.yaml", manifest.replace("state=new", "state=existing"), 0o600)
+            self.await_etcd()
+        if self.setup.has_passwords:
+            for user in ("root", *_ETCD_CLIENTS.values()):
+                self.etcdctl(f"user add {user}:{PASSWORD}", f"user grant-role {user} root")
+            self.etcdctl("auth enable")
+        for machine in self.api_machines:
+            self.install_api_server(machine)
+        self.await_api_servers()
+
+    @property
+    def api_machines(self) -> list[Machine]:
+        return [self.api_machine] if self.api_machine else list(self.members)
+
+    def api_servers(self) -> list[ApiServer]:
+        """Each API server, as the administrator of the first day reaches it."""
+        return [ApiServer(machine.address, self._tls) for machine in self.api_machines]
+
+    def api_server_for_token(self, token: str) -> ApiServer:
+        tls = ssl.create_default_context(cadata=self._authority.cert_pem.bytes().decode())
+        return ApiServer(self.api_machines[0].address, tls, token)
+
+    def await_etcd(self) -> None:
+        for machine in self.members:
+            eventually(lambda on=machine: _etcdctl(on, "endpoint health").status == 0, f"{machine.name} has no etcd")
+
+    def await_api_servers(self) -> None:
+        for server in self.api_servers():
+            eventually(server.is_ready, f"the API server at {server.address} is not ready")
+
+    def etcdctl(self, *commands: str) -> str:
+        """What the last command prints."""
+        for command in commands:
+            screen = _etcdctl(self.members[0], command)
+            assert screen.status == 0, screen.text
+        return screen.text
+
+    def change_password(self, user: str, password: str) -> None:
+        self.members[0].do(f"echo {password} | {_ETCDCTL} user passwd {user} --interactive=false")
+
+    def remove(self, machine: Machine) -> None:
+        """As `kubeadm reset` does."""
+        (row,) = (row for row in self.etcdctl("member list").splitlines() if f", {machine.name}, " in row)
+        self.members.remove(machine)
+        remove = f"member remove {row.partition(',')[0]}"
+        eventually(lambda: _etcdctl(self.members[0], remove).status == 0, "etcd removes no member")
+
+    def join(self, machine: Machine) -> None:
+        """As `kubeadm join --control-plane` does."""
+        add = f"member add {machine.name} --peer-urls {_url(machine, 2380)}"
+        eventually(lambda: _etcdctl(self.members[0], add).status == 0, "etcd accepts no member")
+        self.members.append(machine)
+        self._install_etcd(machine, "existing")
+        self.await_etcd()
+        if not self.setup.is_apart:
+            self.install_api_server(machine)
+            self.await_api_servers()
+
+    def new_encryption_key(self, name: str = "") -> str:
+        letter = next(self._letters)
+        return f"aescbc:{name or f'key-{letter}'}:{letter}"
+
+    def write_encryption_keys(self, keys: Sequence[str]) -> None:
+        for machine in self.api_machines:
+            machine.write(ENCRYPTION, configuration(*keys), 0o600)
+
+    def add_account_key(self) -> None:
+        """A new key signs the tokens; the old ones still verify them."""
+        self._account_keys.insert(0, ec.generate_private_key(ec.SECP256R1()))
+
+    def renew_certificates(self) -> None:
+        """As `kubeadm certs renew all` does, with the restart of each pod that it asks for."""
+        for machine in self.members:
+            self._issue_for_etcd(machine)
+            self.restart(machine, "etcd")
+            self.await_etcd()
+        self.reinstall_api_servers()
+
+    def reinstall_api_servers(self) -> None:
+        for machine in self.api_machines:
+            self.install_api_server(machine)
+        self.await_api_servers()
+
+    def restart(self, machine: Machine, pod: str) -> None:
+        manifest = self.stop(machine, pod)
+        machine.write(f"{MANIFESTS}/{pod}.yaml", manifest, 0o600)
+
+    def stop(self, machine: Machine, pod: str) -> str:
+        """Take the manifest of a pod away, and return it. An API server is killed, because it would wait for its clients."""
+        file = machine.path(f"{MANIFESTS}/{pod}.yaml")
+        manifest = file.read_text() if file.exists() else ""
+        file.unlink(missing_ok=True)
+        if pod != "etcd":
+            machine.do(f"pkill --signal KILL --exact {pod} || true")
+        eventually(lambda: not machine.do(f"pgrep --exact {pod} || true"), f"{pod} does not end")
+        return manifest
+
+    def _install_etcd(self, machine: Machine, state: str) -> None:
+        self._issue_for_etcd(machine)
+        machine.path(DATA).mkdir(0o700)
+        flags = {
+            "name": machine.name,
+            "data-dir": DATA,
+            "advertise-client-urls": _url(machine, 2379),
+            "listen-client-urls": f"https://127.0.0.1:2379,{_url(machine, 2379)}",
+            "listen-metrics-urls": "http://127.0.0.1:2381",
+            "initial-advertise-peer-urls": _url(machine, 2380),
+            "listen-peer-urls": _url(machine, 2380),
+            "initial-cluster": ",".join(f"{member.name}={_url(member, 2380)}" for member in self.members),
+            "initial-cluster-state": state,
+            "bcrypt-cost": "4",
+        }
+        for side, name in (("", "server"), ("peer-", "peer")):
+            flags |= {
+                f"{side}cert-file": f"{PKI}/etcd/{name}.crt",
+                f"{side}key-file": f"{PKI}/etcd/{name}.key",
+                f"{side}trusted-ca-file": f"{PKI}/etcd/ca.crt",
+                f"{side}client-cert-auth": "true",
+            }
+        _write_pod(machine, "etcd", f"{peers.newest().version}-0", flags, [DATA, f"{PKI}/etcd"])
+
+    def install_api_server(self, machine: Machine) -> None:
+        """Write its files anew, and start it."""
+        self.stop(machine, "kube-apiserver")
+        self._issue_for_api_server(machine)
+        etcds = [_url(member, 2379) for member in self.members] if self.api_machine else ["https://127.0.0.1:2379"]
+        flags = {
+            "advertise-address": machine.address,
+            "authorization-mode": "Node,RBAC",
+            "client-ca-file": f"{PKI}/ca.crt",
+            "etcd-cafile": f"{PKI}/etcd/ca.crt",
+            "etcd-certfile": f"{PKI}/apiserver-etcd-client.crt",
+            "etcd-keyfile": f"{PKI}/apiserver-etcd-client.key",
+            "etcd-servers": ",".join(etcds),
+            "secure-port": "6443",
+            "service-account-issuer": "https://kubernetes.default.svc",
+            "service-account-key-file": f"{PKI}/sa.pub",
+            "service-account-signing-key-file": f"{PKI}/sa.key",
+            "service-cluster-ip-range": "10.96.0.0/16",
+            "tls-cert-file": f"{PKI}/apiserver.crt",
+            "tls-private-key-file": f"{PKI}/apiserver.key",
+        }
+        mounts = [PKI]
+        if self.setup.is_encrypted:
+            machine.write(ENCRYPTION, configuration(*self.encryption_keys), 0o600)
+            flags["encryption-provider-config"] = ENCRYPTION
+            mounts.append(ENCRYPTION.rpartition("/")[0])
+        _write_pod(machine, "kube-apiserver", f"v{peers.newest_kubernetes().version}", flags, mounts)
+
+    def _issue_for_etcd(self, machine: Machine) -> None:
+        _write_authority(machine, "etcd/ca", self._etcd_authority)
+        for name in ("etcd/server", "etcd/peer"):
+            self._issue(machine, name, self._etcd_authority, machine.name)
+        for name, user in _ETCD_CLIENTS.items():
+            self._issue(machine, name, self._etcd_authority, user)
+
+    def _issue_for_api_server(self, machine: Machine) -> None:
+        _write_authority(machine, "ca", self._authority)
+        self._issue(machine, "apiserver", self._authority, "kube-apiserver")
+        if machine is self.api_machine:
+            machine.write(f"{PKI}/etcd/ca.crt", self._etcd_authority.cert_pem.bytes())
+            self._issue(machine, "apiserver-etcd-client", self._etcd_authority, "kube-apiserver")
+        pem, formats = serialization.Encoding.PEM, serialization.PrivateFormat
+        private = self._account_keys[0].private_bytes(pem, formats.TraditionalOpenSSL, serialization.NoEncryption())
+        public = (key.public_key() for key in self._account_keys)
+        machine.write(f"{PKI}/sa.key", private, 0o600)
+        machine.write(
+            f"{PKI}/sa.pub",
+            b"".join(key.public_bytes(pem, serialization.PublicFormat.SubjectPublicKeyInfo) for key in public),
+        )
+        machine.write("/etc/kubernetes/admin.conf", self._kubeconfig(machine), 0o600)
+
+    def _issue(self, machine: Machine, name: str, authority: trustme.CA, common_name: str) -> None:
+        """The certificate is valid for a year, by the clock of the site and by that of etcd."""
+        hosts = (machine.address, machine.name, "127.0.0.1", "localhost")
+        issued = authority.issue_cert(*hosts, common_name=common_name, not_after=self._site.now + timedelta(days=365))
+        machine.write(f"{PKI}/{name}.crt", issued.cert_chain_pems[0].bytes())
+        machine.write(f"{PKI}/{name}.key", issued.private_key_pem.bytes(), 0o600)
+
+    def _kubeconfig(self, machine: Machine) -> str:
+        def encoded(pem: trustme.Blob) -> str:
+            return base64.b64encode(pem.bytes()).decode()
+
+        server = {"server": _url(machine, 6443), "certificate-authority-data": encoded(self._authority.cert_pem)}
+        user = {
+            "client-certificate-data": encoded(self._administrator.cert_chain_pems[0]),
+            "client-key-data": encoded(self._administrator.private_key_pem),
+        }
+        return yaml.safe_dump(
+            {
+                "apiVersion": "v1",
+                "kind": "Config",
+                "clusters": [{"name": "kubernetes", "cluster": server}],
+                "users": [{"name": "admin", "user": user}],
+                "contexts": [{"name": "admin", "context": {"cluster": "kubernetes", "user": "admin"}}],
+                "current-context": "admin",
+            }
+        )
+
+
+def _url(machine: Machine, port: int) -> str:
+    return f"https://{machine.address}:{port}"
+
+
+def _etcdctl(machine: Machine, command: str) -> Screen:
+    return read_screen(machine.start(f"{_ETCDCTL} {command}".split(), {}, **CAPTURED))
+
+
+def _write_authority(machine: Machine, name: str, authority: trustme.CA) -> None:
+    machine.write(f"{PKI}/{name}.crt", authority.cert_pem.bytes())
+    machine.write(f"{PKI}/{name}.key", authority.private_key_pem.bytes(), 0o600)
+
+
+def _write_pod(machine: Machine, name: str, tag: str, flags: dict[str, str], mounts: Sequence[str]) -> None:
+    container = {
+        "name": name,
+        "image": f"registry.k8s.io/{name}:{tag}",
+        "command": [name, *(f"--{flag}={value}" for flag, value in sorted(flags.items()))],
+        "volumeMounts": [{"name": f"v{number}", "mountPath": path} for number, path in enumerate(mounts)],
+    }
+    volumes = [
+        {"name": f"v{number}", "hostPath": {"path": path, "type": "DirectoryOrCreate"}}
+        for number, path in enumerate(mounts)
+    ]
+    pod = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "namespace": "kube-system"},
+        "spec": {"hostNetwork": True, "containers": [container], "volumes": volumes},
+    }
+    machine.write(f"{MANIFESTS}/{name}.yaml", yaml.safe_dump(pod), 0o600)

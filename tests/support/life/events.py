@@ -1,0 +1,239 @@
+"""What happens in a life. An ordinary event is a function; an accident is a block, whose end undoes its outside cause."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+
+from tests.support.hosts.kubelet import DATA, MANIFESTS
+from tests.support.life.client import KINDS, NAMESPACES
+from tests.support.life.installation import OLD_FILES, Installation
+from tests.support.life.site import NAS, SAFE, SHARE
+from tests.support.life.user import KEY, VARIABLES
+
+_NIGHTS = 9
+"""More than retention keeps."""
+
+
+def pass_nights(life: Installation) -> None:
+    for _ in range(_NIGHTS):
+        life.let_client_write()
+        life.user.sleep()
+
+
+def import_old_files(life: Installation) -> None:
+    life.user.type(f"sudo backstay import {OLD_FILES} near")
+
+
+def add_repository(life: Installation) -> None:
+    life.user.type(f"sudo backstay config add --to third={SHARE}/third")
+    life.deploy()
+    life.user.move_keys_away()
+
+
+def rotate_encryption_key(life: Installation) -> None:
+    """The steps of Kubernetes' manual, with a night after the new key has become the first."""
+    cluster = life.cluster
+    old, new = cluster.encryption_keys[0], cluster.new_encryption_key()
+    for keys in ([old, new], [new, old])[len(cluster.api_machines) == 1 :]:
+        cluster.encryption_keys = keys
+        cluster.reinstall_api_servers()
+    life.user.sleep()
+    for secret in life.api_server.call("GET", "/api/v1/secrets")["items"]:
+        names = secret["metadata"]
+        life.api_server.rewrite(f"{NAMESPACES}/{names['namespace']}/secrets/{names['name']}")
+    cluster.encryption_keys = [new]
+    cluster.reinstall_api_servers()
+
+
+def rotate_account_key(life: Installation) -> None:
+    life.cluster.add_account_key()
+    life.cluster.reinstall_api_servers()
+
+
+def rotate_backup_keys(life: Installation) -> None:
+    """A new operator replaces the old one, and a host gets a new signing key."""
+    user, new = life.user, f"{SAFE}/successor.key"
+    recipient = life.site.create_key("successor.key")
+    machine = life.chance.choice(life.cluster.members)
+    for kit in sorted(life.site.safe.glob("recovery-*.txt")):
+        repository, root_key = kit.stem.removeprefix("recovery-"), f"--root-key {SAFE}/{kit.name}"
+        user.type(f"sudo backstay recipient add {repository} successor {recipient} {root_key} --identity {KEY}")
+        user.type(f"sudo backstay recipient remove {repository} operator {root_key} --remove-slots")
+        user.type(f"sudo backstay recipient rotate {repository} {root_key} --writer-key", machine)
+    user.type(f"mv {new} {KEY}")
+
+
+def rotate_credentials(life: Installation) -> None:
+    """etcd gets a new password and the bucket a new key. The user edits the file of the units, as the manual says."""
+    credentials = life.user.credentials
+    if life.setup.has_passwords:
+        credentials["BACKSTAY_PASSWORD"] += "-again"
+        life.cluster.change_password("root", credentials["BACKSTAY_PASSWORD"])
+    if life.setup.far == "bucket":
+        life.site.bucket.rotate_key()
+        credentials |= life.site.bucket.environment
+    for machine in life.cluster.members:
+        for name in credentials.keys() - {"AWS_ACCESS_KEY_ID"}:
+            life.user.type(f"sudo sed -i 's/^{name}=.*/{name}={credentials[name]}/' {VARIABLES}", machine)
+    life.restart_archives()
+
+
+def renew_certificates(life: Installation) -> None:
+    life.cluster.renew_certificates()
+
+
+def replace_node(life: Installation) -> None:
+    """A new machine joins with kubeadm, an old one leaves, and the user deploys again."""
+    cluster = life.cluster
+    old = life.chance.choice(cluster.members[1:])
+    life.user.type("sudo backstay deploy systemd --remove", old)
+    cluster.remove(old)
+    life.site.destroy(old)
+    cluster.join(life.new_machine())
+    if cluster.api_machine:
+        cluster.reinstall_api_servers()
+    life.deploy()
+
+
+def defragment(life: Installation) -> None:
+    life.user.type("sudo backstay defragment")
+
+
+def upgrade(life: Installation) -> None:
+    life.user.sleep()
+    life.user.sleep()
+    life.source = "/opt/tested"
+    for machine in life.cluster.members:
+        machine.install_backstay(life.source)
+    life.restart_archives()
+    for machine in life.cluster.members:
+        life.user.type("sudo backstay run --test", machine)
+
+
+@contextmanager
+def deleted_namespace(life: Installation) -> Iterator[None]:
+    """With the work of the namespace controller."""
+    shop = f"{NAMESPACES}/shop"
+    namespace = life.api_server.call("DELETE", shop)
+    for kind in KINDS:
+        life.api_server.call("DELETE", f"{shop}/{kind}")
+    life.api_server.call("PUT", f"{shop}/finalize", namespace | {"spec": {"finalizers": []}})
+    life.user.sleep()
+    yield
+
+
+@contextmanager
+def cut_off_member(life: Installation) -> Iterator[None]:
+    """The member loses its peers for a night, but still reaches the storages."""
+    victim = life.chance.choice(life.cluster.members)
+    others = [machine.address for machine in life.cluster.members if machine is not victim]
+    life.site.tell(f"{victim.name} is cut off")
+    victim.do("; ".join(f"ip route add blackhole {address}" for address in others))
+    life.let_client_write()
+    life.user.let_timers_fire(6, 16)
+    life.user.sleep()
+    yield
+    victim.do("; ".join(f"ip route delete blackhole {address}" for address in others))
+    life.cluster.await_etcd()
+    life.cluster.await_api_servers()
+
+
+@contextmanager
+def storage_away(life: Installation) -> Iterator[None]:
+    """For one night, the bucket does not answer, or the NAS is not mounted."""
+    with contextlib.ExitStack() as away:
+        if life.setup.far == "bucket":
+            life.site.bucket.stop()
+            away.callback(life.site.bucket.start_on, life.site.bucket.port)
+        else:
+            for machine in life.cluster.members:
+                machine.do(f"mount -t tmpfs -o mode=755 none {NAS}")
+                away.callback(machine.do, f"umount {NAS}")
+        life.user.sleep()
+        yield
+
+
+@contextmanager
+def overwritten_key(life: Installation) -> Iterator[None]:
+    """A tool writes another key under the old name, while the API servers go on with the old one in their memory."""
+    cluster = life.cluster
+    cluster.write_encryption_keys([cluster.new_encryption_key(cluster.encryption_keys[0].split(":")[1])])
+    life.user.sleep()
+    yield
+    cluster.write_encryption_keys(cluster.encryption_keys)
+
+
+@contextmanager
+def filling_disk(life: Installation) -> Iterator[None]:
+    """Over two days, a log takes all but a twentieth of etcd's disk."""
+    victim = life.chance.choice(life.cluster.members)
+    log = victim.path("/var/lib/application.log")
+    with log.open("wb") as file:
+        for left in (0.4, 0.05):
+            disk = os.statvfs(log)
+            os.posix_fallocate(
+                file.fileno(), log.stat().st_size, int(disk.f_bavail - left * disk.f_blocks) * disk.f_frsize
+            )
+            life.user.sleep()
+    yield
+    log.unlink()
+
+
+@contextmanager
+def destroyed_database(life: Installation) -> Iterator[None]:
+    """On one member, or on all."""
+    members = life.cluster.members
+    victims = life.chance.choice([members, [life.chance.choice(members)]])
+    manifests = [life.cluster.stop(victim, "etcd") for victim in victims]
+    for victim, manifest in zip(victims, manifests, strict=True):
+        life.site.tell(f"The database of {victim.name} is destroyed")
+        victim.do(f"dd if=/dev/zero of={DATA}/member/snap/db bs=4096 count=16 conv=notrunc status=none")
+        victim.write(f"{MANIFESTS}/etcd.yaml", manifest, 0o600)
+    life.user.let_timers_fire(6, 16)
+    yield
+
+
+@contextmanager
+def lost_member(life: Installation) -> Iterator[None]:
+    """One machine of three is lost. The user replaces it as the manual says."""
+    cluster, user = life.cluster, life.user
+    lost = life.chance.choice(cluster.members)
+    life.site.tell(f"{lost.name} is lost")
+    cluster.members.remove(lost)
+    life.site.destroy(lost)
+    life.let_client_write()
+    user.let_timers_fire(6, 16)
+    yield
+    user.gone = [lost.name]
+    cluster.members.append(life.new_machine())
+    user.type(f"backstay recover --hosts {user.hosts} {user.root_keys('--identity')}", with_credentials=True)
+    user.gone = []
+    if cluster.api_machine:
+        cluster.reinstall_api_servers()
+
+
+ORDINARY: dict[str, Callable[[Installation], None]] = {
+    "nights": pass_nights,
+    "import": import_old_files,
+    "new-repository": add_repository,
+    "new-encryption-key": rotate_encryption_key,
+    "new-account-key": rotate_account_key,
+    "new-backup-keys": rotate_backup_keys,
+    "new-credentials": rotate_credentials,
+    "renewed-certificates": renew_certificates,
+    "replaced-node": replace_node,
+    "defragmentation": defragment,
+    "upgrade": upgrade,
+}
+ACCIDENTS: dict[str, Callable[[Installation], AbstractContextManager[None]]] = {
+    "deleted-namespace": deleted_namespace,
+    "cut-off-member": cut_off_member,
+    "storage-away": storage_away,
+    "overwritten-key": overwritten_key,
+    "filling-disk": filling_disk,
+    "destroyed-database": destroyed_database,
+    "lost-machine": lost_member,
+}

@@ -1,0 +1,184 @@
+"""A cluster with its backups: README's set-up, and the manual's way back after all machines are lost."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+from datetime import datetime, timedelta
+
+from tests.support.hosts.kubelet import MANIFESTS
+from tests.support.life.client import FAILURES, KINDS, NAMESPACES, ApiServer, Client
+from tests.support.life.cluster import Cluster
+from tests.support.life.machine import Machine, eventually
+from tests.support.life.plans import UPGRADE, Plan
+from tests.support.life.site import NAS, SAFE, SHARE, Site
+from tests.support.life.user import CONFIGURATION, User, require
+
+SHOP = {(kind, f"item-{number}"): number for kind in KINDS for number in range(30)}
+"""The objects of the namespace `shop`, which nobody changes."""
+OLD_FILES = f"{SHARE}/cron"
+_PLAIN_KEY = f"{SAFE}/plain.key"
+_ACCOUNTS = f"{NAMESPACES}/default/serviceaccounts"
+
+
+class Installation:
+    """`source` is the directory of the machines from which backstay is installed."""
+
+    def __init__(self, plan: Plan, site: Site, opened: contextlib.ExitStack) -> None:
+        self.setup, self.site, self.chance = plan.setup, site, random.Random(plan.seed)
+        self.source = "/opt/released" if UPGRADE in plan.events else "/opt/tested"
+        self.cluster = Cluster(plan.setup, site)
+        self.user = User(self.cluster, site)
+        self.client = Client(self.cluster.api_servers, lambda: site.now)
+        self.near = f"{SHARE}/backups" if plan.setup.hosts > 1 else "/mnt/backups"
+        self.far = site.bucket.address if plan.setup.far == "bucket" else f"{NAS}/etcd"
+        self.cluster.start()
+        self._token = self._create_objects()
+        opened.enter_context(self.client.writing())
+
+    @property
+    def api_server(self) -> ApiServer:
+        return self.cluster.api_servers()[0]
+
+    def _create_objects(self) -> str:
+        """Returns the token of a service account."""
+        for name in ("shop", "office"):
+            self.api_server.call("POST", NAMESPACES, {"metadata": {"name": name}})
+        for (kind, name), number in SHOP.items():
+            self.api_server.put("shop", kind, name, number)
+        self.api_server.call("POST", _ACCOUNTS, {"metadata": {"name": "robot"}})
+        return self.api_server.call("POST", f"{_ACCOUNTS}/robot/token", {"spec": {"expirationSeconds": 86_400}})[
+            "status"
+        ]["token"]
+
+    def let_client_write(self) -> None:
+        earlier = self.client.writes
+        eventually(lambda: self.client.writes > earlier, "the client cannot write")
+
+    def run_old_script(self) -> None:
+        """Before backstay, cron has saved a file each night."""
+        self.cluster.members[0].do(f"mkdir -p {OLD_FILES}")
+        for _ in range(3):
+            self.site.wait_until("02:00")
+            self.let_client_write()
+            self.cluster.etcdctl(f"snapshot save {OLD_FILES}/etcd-{self.site.now:%Y%m%d-%H%M%S}.db")
+            self.site.wait_until("10:00")
+
+    def set_up(self) -> None:
+        for machine in self.cluster.members:
+            machine.install_backstay(self.source)
+        places = [self.near] if self.setup.far == "plain" else [self.near, self.far]
+        options = [
+            *(f"--to '{place}'" for place in places),
+            f"--schedule 02:00 --timezone UTC --keep-daily 7 --keep-weekly 4 --alert {self.site.alert_address}",
+            *(["--archive 7d"] if self.setup.has_archive else []),
+            *(["--user root"] if self.setup.has_passwords else []),
+        ]
+        self.user.type("sudo mkdir -p /etc/backstay")  # 0.6.0 does not create it
+        self.user.type(f"sudo backstay config init {' '.join(options)} {CONFIGURATION}", with_credentials=True)
+        if self.setup.far == "plain":
+            self._add_plain_copy()
+        self.deploy()
+        self.user.move_keys_away()
+
+    def _add_plain_copy(self) -> None:
+        machine = self.cluster.members[0]
+        recipient = self.site.create_key("plain.key")
+        machine.do(f"mkdir {self.far}")
+        table = f'[repositories.far]\nform = "plain"\nlocation = "{self.far}"\nrecipients = ["{recipient}"]\n'
+        text = (
+            machine.path(CONFIGURATION).read_text().replace('repositories = ["near"', 'repositories = ["near", "far"')
+        )
+        machine.path(CONFIGURATION).write_text(f"{text}\n{table}")
+        self.site.note(f"{CONFIGURATION} gets a second repository:\n{table}")
+
+    def deploy(self) -> None:
+        if self.setup.hosts == 1:
+            self.user.type("sudo backstay deploy systemd --start", with_credentials=True)
+        else:
+            self.user.type(f"backstay deploy systemd --hosts {self.user.hosts} --start", with_credentials=True)
+
+    def accept_keys_elsewhere(self) -> None:
+        """With an API server apart, the set-up ends with a warning about its key, and the user pastes the answer."""
+        if self.setup.is_apart and self.setup.is_encrypted:
+            self.user.paste_advice()
+            self.user.sleep()
+
+    def restart_archives(self) -> None:
+        if self.setup.has_archive:
+            for machine in self.cluster.members:
+                self.user.type("sudo systemctl restart backstay-etcd-archive.service", machine)
+
+    def has_backed_up_tonight(self) -> bool:
+        return self.site.now - datetime.fromisoformat(self.user.status()["last_point"]) < timedelta(hours=9)
+
+    def new_machine(self, lost: Machine | None = None) -> Machine:
+        """A machine with backstay, and nothing else. It gets the name and the address of `lost`."""
+        number = int(lost.address.rpartition(".")[2]) if lost else next(self.cluster.numbers)
+        machine = self.site.boot(f"cp{number}", number)
+        machine.install_backstay(self.source)
+        return machine
+
+    def lose_all_machines(self) -> None:
+        """The first promise: after an OK, one remote copy and its key bring back all that is older than the RPO."""
+        self.site.wait_until("23:00")
+        self.user.let_timers_fire(0)
+        rpo = timedelta(seconds=self.user.status()["rpo"]["promised_seconds"])
+        lost = list(self.cluster.members)
+        self.site.tell("All machines are destroyed.")
+        for machine in list(self.site.machines.values()):
+            self.site.destroy(machine)
+        with self.client.disaster(allowed_since=self.site.now - rpo):
+            self.site.wait(timedelta(hours=1))
+            self.cluster.members[:] = [self.new_machine(machine) for machine in lost]
+            if self.setup.far == "plain":
+                self._recover_from_plain_files()
+            else:
+                self._recover_from_repository()
+            if self.setup.is_apart:
+                self._supply_api_server()
+            self.require_objects()
+
+    def _recover_from_repository(self) -> None:
+        hosts = f"backstay recover --hosts {self.user.hosts}" if self.setup.hosts > 1 else "sudo backstay recover"
+        self.user.type(f"{hosts} --from '{self.far}' --identity {SAFE}/recovery-far.txt", with_credentials=True)
+
+    def _recover_from_plain_files(self) -> None:
+        """The saved files are those of one machine. The other machines then join it with kubeadm."""
+        archives = sorted(self.site.nas.glob("etcd/*.files.tar.age"))
+        require(archives, "OK is false: the plain copy has no certificates")
+        unpack = f"sudo /opt/age/age -d -i {_PLAIN_KEY} {self.far}/{archives[-1].name} | sudo tar -x"
+        manifest = self.user.type(f"{unpack} -O {MANIFESTS[1:]}/etcd.yaml").text
+        (first,) = (machine for machine in self.cluster.members if f"--name={machine.name}\n" in manifest)
+        others = [machine for machine in self.cluster.members if machine is not first]
+        self.cluster.members[:], self.user.gone = [first], [machine.name for machine in others]
+        self.user.type(f"{unpack} -C /")
+        self.user.type(f"sudo backstay recover --from {self.far} --identity {_PLAIN_KEY}", with_credentials=True)
+        self.user.gone = []
+        for machine in others:
+            self.cluster.join(machine)
+        if others:
+            self.deploy()
+
+    def _supply_api_server(self) -> None:
+        """`status` has said that the files of Kubernetes are not stored, so the user has kept them."""
+        require(
+            self.user.keeps_keys_elsewhere or not self.setup.is_encrypted,
+            "OK is false: no backup has the key of the Secrets",
+        )
+        self.cluster.api_machine = self.site.boot("api", 100)
+        self.cluster.reinstall_api_servers()
+
+    def require_objects(self) -> None:
+        """Each API server returns every acknowledged write, and accepts the token of the first day."""
+        acknowledged = self.client.acknowledged()
+        try:
+            for server in self.cluster.api_servers():
+                eventually(server.is_ready, f"OK is false: the API server at {server.address} is not ready")
+                require(server.numbers("shop") == SHOP, "OK is false: objects of shop are missing")
+                found = server.numbers("office")
+                missing = [name for name, number in acknowledged.items() if found.get(name, -1) < number]
+                require(not missing, f"OK is false: acknowledged writes are missing: {missing}")
+            self.cluster.api_server_for_token(self._token).call("GET", "/api")
+        except FAILURES as failure:
+            require(False, f"OK is false: {failure}")

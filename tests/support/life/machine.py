@@ -1,0 +1,164 @@
+"""A machine with its own network, processes, /etc and disks, in private namespaces. Needs root.
+
+The user `admin` may use the real sudo. backstay is installed in a virtual environment of the machine.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+import subprocess
+import sys
+import sysconfig
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from tests.support.hosts.kubelet import MORTAL
+from tests.support.samples.released_program import ROOT
+
+USER = "admin"
+PATH = "/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
+DISKS = ("/var/lib", "/var/log", "/var/tmp", "/run", "/opt", "/mnt", "/media", "/home", "/tmp", "/usr/local/sbin")
+PATIENCE_SECONDS = 400
+_PYTHON = os.path.realpath(sys.executable)
+_PROGRAMS = Path(__file__).with_name("programs")
+_BOOT = """
+set -e
+hostname {name}; ip link set lo up
+mount -t tmpfs none {directory}; cd {directory}
+cp -a /etc etc; mount --bind etc /etc
+for number in $(seq {count}); do mkdir $number; done
+{hold}
+for disk in {disks}; do mount -t tmpfs -o mode=755,size=1G none $disk; done
+chmod 1777 /tmp /var/tmp
+{attach}
+cd /; rm -rf /etc/kubernetes /etc/backstay /etc/systemd/system/* /etc/sudoers.d/* /etc/resolv.conf
+mkdir -p /run/systemd/system /run/kubelet /etc/kubernetes/manifests /var/log/pods/kube-system_etcd-{name}_0/etcd
+ln -s /var/log/etcd.log /var/log/pods/kube-system_etcd-{name}_0/etcd/0.log
+echo {name} > /etc/hostname; tr -d - < /proc/sys/kernel/random/uuid > /etc/machine-id
+printf '127.0.0.1 localhost\\n{address} {name}\\n' > /etc/hosts
+useradd --create-home --no-log-init --no-user-group {user}
+printf 'Defaults secure_path="{path}"\\n{user} ALL=(ALL) NOPASSWD: ALL\\n' > /etc/sudoers
+echo up; exec >/dev/null
+while :; do sleep 1000 & wait; done
+"""
+_BACKSTAY = """\
+#!/opt/backstay/bin/python
+from backstay.__main__ import main
+main()
+"""
+
+
+class Screen(NamedTuple):
+    """The end of a command; `text` has both of its streams."""
+
+    status: int
+    text: str
+
+
+def eventually(condition: Callable[[], object], otherwise: str) -> None:
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not condition():
+        assert time.monotonic() < deadline, otherwise
+        time.sleep(0.5)
+
+
+class Machine:
+    """It is on from its creation until `destroy`. `mounts` maps its paths to directories outside."""
+
+    def __init__(self, name: str, address: str, directory: Path, mounts: Mapping[str, Path]) -> None:
+        self.name, self.address = name, address
+        libraries = {
+            "/opt/libraries": Path(sysconfig.get_path("purelib")),
+            "/opt/programs": _PROGRAMS,
+            "/opt/checkout": ROOT / "src",
+        }
+        self._process = self._boot(directory, {**libraries, **mounts})
+        self.pid = int(Path(f"/proc/{self._process.pid}/task/{self._process.pid}/children").read_text())
+        for program in ("systemctl", "journalctl", "ssh"):
+            self.write(
+                f"/usr/local/sbin/{program}",
+                f'#!/bin/sh\nexec {_PYTHON} -IS /opt/programs/stand_in.py "$0" "$@"\n',
+                0o755,
+            )
+        kubelet = f"PYTHONPATH=/opt/checkout:/opt/libraries {_PYTHON} -P /opt/programs/kubelet.py"
+        self.do(f"{kubelet} >/var/log/kubelet.log 2>&1 &")
+
+    def _boot(self, directory: Path, mounts: Mapping[str, Path]) -> subprocess.Popen[bytes]:
+        """The directories outside are held first, because the machine's own disks may hide them."""
+        directory.mkdir()
+        numbered = list(enumerate(mounts.items(), 1))
+        script = _BOOT.format(
+            name=self.name,
+            address=self.address,
+            directory=shlex.quote(str(directory)),
+            count=len(mounts),
+            hold="\n".join(f"mount --bind {shlex.quote(str(source))} {number}" for number, (_, source) in numbered),
+            disks=" ".join(DISKS),
+            attach="\n".join(f"mkdir -p {path}; mount -c --bind {number} {path}" for number, (path, _) in numbered),
+            user=USER,
+            path=PATH,
+        )
+        unshare = ["unshare", "--net", "--mount", "--pid", "--uts", "--fork", "--mount-proc", "--kill-child"]
+        command = [*MORTAL, *unshare, "sh", "-c", script]
+        process = subprocess.Popen(command, env={"PATH": PATH}, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+        assert process.stdout is not None
+        with process.stdout:
+            assert process.stdout.readline(), f"{self.name} does not boot"
+        return process
+
+    def destroy(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def install_backstay(self, source: str) -> None:
+        """Install the package in the directory `source` of this machine, or replace the installed one."""
+        packages = f"/opt/backstay/lib/python{sysconfig.get_python_version()}/site-packages"
+        self.write("/opt/backstay/pyvenv.cfg", f"home = {os.path.dirname(_PYTHON)}\n")
+        self.write(f"{packages}/backstay.pth", f"{source}\n/opt/libraries\nimport shifted_clock\n")
+        self.write(f"{packages}/shifted_clock.py", (_PROGRAMS / "shifted_clock.py").read_text())
+        self.write("/opt/backstay/bin/backstay", _BACKSTAY, 0o755)
+        self.do(f"ln -sf {_PYTHON} /opt/backstay/bin/python && ln -sf /opt/backstay/bin/backstay /usr/local/sbin")
+
+    def path(self, path: str) -> Path:
+        """A file of the machine, as the test reaches it."""
+        return Path(f"/proc/{self.pid}/root{path}")
+
+    def write(self, path: str, content: str | bytes, mode: int = 0o644) -> None:
+        """Replace a file in one step, so that the kubelet never reads half of it."""
+        file = self.path(path)
+        file.parent.mkdir(parents=True, exist_ok=True)
+        new = file.with_name(f".{file.name}")
+        new.write_bytes(content.encode() if isinstance(content, str) else content)
+        new.chmod(mode)
+        new.replace(file)
+
+    def start(self, words: Sequence[str], variables: Mapping[str, str], **streams: Any) -> subprocess.Popen[bytes]:
+        """Start a program as root."""
+        entry = ["nsenter", f"--target={self.pid}", "--net", "--mount", "--pid", "--uts"]
+        return subprocess.Popen([*entry, *words], env={"PATH": PATH, "LANG": "C.UTF-8", **variables}, **streams)
+
+    def log_in(self, line: str, variables: Mapping[str, str], **streams: Any) -> subprocess.Popen[bytes]:
+        """Start a line in the shell of the user."""
+        login = ["setpriv", f"--reuid={USER}", "--regid=users", "--init-groups", "env", f"--chdir=/home/{USER}"]
+        return self.start([*login, "bash", "-c", line], {"HOME": f"/home/{USER}", "USER": USER, **variables}, **streams)
+
+    def do(self, line: str) -> str:
+        """Run a line as root, which must succeed."""
+        screen = read_screen(self.start(["sh", "-ec", line], {}, **CAPTURED))
+        assert screen.status == 0, f"{self.name}# {line}\n{screen.text}"
+        return screen.text
+
+
+CAPTURED = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+
+
+def read_screen(process: subprocess.Popen[bytes]) -> Screen:
+    """Wait for a process that was started with `CAPTURED`."""
+    try:
+        printed, _ = process.communicate(timeout=PATIENCE_SECONDS)
+    finally:
+        process.kill()
+    return Screen(process.returncode, printed.decode(errors="replace"))

@@ -1,0 +1,99 @@
+"""Plays a plan, and holds backstay to three promises. Only exit statuses, alerts and the answers of Kubernetes count.
+
+1. OK is true: after `status` has ended with 0, all machines may be destroyed.
+2. Every alarm has an end, after at most three pasted commands and the next run.
+3. Ordinary life is silent, and an accident sends an alert.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TextIO
+
+import pytest
+
+from tests.support.harness.peers import NOT_FOUND
+from tests.support.life import events
+from tests.support.life.installation import Installation
+from tests.support.life.machine import PATH
+from tests.support.life.plans import UPGRADE, Plan
+from tests.support.life.site import Site
+from tests.support.life.user import require
+from tests.support.samples.released_program import ROOT, source_of
+
+RELEASED = "a9cc21ad"
+_PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "sudo", "useradd", "pkill")
+
+
+def live(plan: Plan, directory: Path, source: Path = ROOT / "src") -> None:
+    """Raise `BrokenPromise` if the backstay in `source` breaks one. Prints the plan, and a script of what was typed and shown."""
+    if os.geteuid() != 0 or not all(shutil.which(program, path=PATH) for program in _PROGRAMS):
+        pytest.skip(f"{NOT_FOUND}private machines: they need root, sudo, iproute2, procps and util-linux")
+    sources = {"tested": source}
+    if UPGRADE in plan.events:
+        sources["released"] = source_of(RELEASED, directory / "released")
+    with contextlib.ExitStack() as opened:
+        script = opened.enter_context(_printed_script(plan, directory / "script.txt"))
+        life = Installation(plan, Site(directory, sources, script, opened), opened)
+        life.run_old_script()
+        life.set_up()
+        if UPGRADE not in plan.events:
+            life.accept_keys_elsewhere()
+        for event in plan.events:
+            life.site.tell(f"EVENT: {event}")
+            _play(life, event)
+        life.site.tell("THE END")
+        _lose_everything(life)
+
+
+@contextlib.contextmanager
+def _printed_script(plan: Plan, file: Path) -> Iterator[TextIO]:
+    try:
+        with file.open("w", buffering=1) as script:
+            yield script
+    finally:
+        sys.stdout.write(f"{plan}\n{file.read_text()}")
+
+
+def _play(life: Installation, event: str) -> None:
+    earlier = len(life.site.alerts)
+    if event in events.ORDINARY:
+        events.ORDINARY[event](life)
+        if event == UPGRADE:
+            life.accept_keys_elsewhere()
+            earlier = len(life.site.alerts) if life.user.keeps_keys_elsewhere else earlier
+        life.user.sleep()
+        require(life.user.find_alarm() is None, f"ordinary life is not silent: an alarm after {event}")
+        require(not _has_alerted(life, earlier), f"ordinary life is not silent: an alert after {event}")
+    elif event == "lost-machine" and life.setup.hosts == 1:
+        _lose_everything(life)
+    elif event == "overwritten-key" and life.setup.is_apart:  # backstay does not see that machine
+        with events.ACCIDENTS[event](life):
+            require(life.user.keeps_keys_elsewhere, "OK is false: no backup has the key of the Secrets")
+    else:
+        with events.ACCIDENTS[event](life):
+            require(_has_alerted(life, earlier), f"there was no alert after {event}")
+        _end_alarm(life, event)
+
+
+def _has_alerted(life: Installation, earlier: int) -> bool:
+    return any(alert["state"] == "failing" for alert in life.site.alerts[earlier:])
+
+
+def _end_alarm(life: Installation, event: str) -> None:
+    life.user.paste_advice()
+    life.require_objects()
+    life.let_client_write()
+    life.user.sleep()
+    require(life.user.find_alarm() is None, f"the alarm after {event} has no end")
+
+
+def _lose_everything(life: Installation) -> None:
+    life.lose_all_machines()
+    _end_alarm(life, "the loss of all machines")
+    require(life.has_backed_up_tonight(), "OK is false: the new machines make no backups")

@@ -1,0 +1,206 @@
+"""A user with sudo, who types what the manual says and pastes what backstay prints, without reading anything else.
+
+Beyond that, the user knows where the keys are and which machines are lost, confirms every plan, and has the credentials of the
+bucket and of etcd at hand when the manual asks for them.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Any
+
+from tests.support.commands.typed_commands import without_note
+from tests.support.incidents.followed_advice import changes_something
+from tests.support.life.cluster import ENCRYPTION, PASSWORD, Cluster
+from tests.support.life.machine import CAPTURED, Machine, Screen, read_screen
+from tests.support.life.site import SAFE, Site
+
+CONFIGURATION = "/etc/backstay/backstay.toml"
+VARIABLES = "/etc/backstay/backstay-etcd.env"
+KEY = f"{SAFE}/operator.key"
+MOST_COMMANDS = 3
+WARNINGS = 3
+_ARCHIVE_SECONDS = 60
+_SKIPPED = "--skip clock,releases"
+"""Only backstay has the clock of the site."""
+_COMMAND = re.compile(
+    r"(?:(?<=`)|(?<=  )|(?<=: )|^)((?:sudo (?:--\S+ )?)?(?:backstay|systemctl) [a-z][^`\n]*)", re.MULTILINE
+)
+_NO_ADVICE = re.compile(r"backstay (run|archive)$|recipient test")
+"""Screens mention the commands that never end, and `status` always reminds of testing the keys."""
+_SETTING = re.compile(r"`?(keys_elsewhere = true)")
+_KIT = re.compile(r"(?<=--root-key )recovery-\w+\.txt")
+
+
+class BrokenPromise(AssertionError):
+    """backstay has not kept one of the three promises."""
+
+
+def require(condition: object, otherwise: str) -> None:
+    if not condition:
+        raise BrokenPromise(otherwise)
+
+
+class User:
+    """`gone` are the names of lost members. `credentials` are the variables for the bucket and for etcd."""
+
+    def __init__(self, cluster: Cluster, site: Site) -> None:
+        self._cluster, self._site = cluster, site
+        self.gone: list[str] = []
+        self.keeps_keys_elsewhere = False
+        self.credentials = dict(site.bucket.environment) if cluster.setup.far == "bucket" else {}
+        if cluster.setup.has_passwords:
+            self.credentials["BACKSTAY_PASSWORD"] = PASSWORD
+
+    @property
+    def hosts(self) -> str:
+        return ",".join(machine.name for machine in self._cluster.members)
+
+    def attempt(self, line: str, machine: Machine | None = None, *, with_credentials: bool = False) -> Screen:
+        """Type a line, by default on the first member."""
+        machine = machine or self._cluster.members[0]
+        variables = self.credentials if with_credentials else {}
+        if variables:
+            line = line.replace("sudo backstay", f"sudo --preserve-env={','.join(variables)} backstay")
+        self._site.redate()
+        self._site.record(machine, line)
+        screen = read_screen(machine.log_in(line, variables, **CAPTURED))
+        self._site.note(f"{screen.text}\n[status {screen.status}]")
+        require("[unexpected]" not in screen.text and "Traceback" not in screen.text, f"`{line}` has crashed")
+        return screen
+
+    def type(self, line: str, machine: Machine | None = None, *, with_credentials: bool = False) -> Screen:
+        """Type a line of the manual, which must do its job. A warning is left to the next look at `status`."""
+        screen = self._answer_questions(line, machine, with_credentials=with_credentials)
+        require(screen.status in (0, WARNINGS), f"the manual's `{line}` fails")
+        return screen
+
+    def _answer_questions(self, line: str, machine: Machine | None, *, with_credentials: bool = False) -> Screen:
+        """Repeat a refused command with each option that its error asks for."""
+        machine = machine or self._cluster.members[0]
+        answers = {
+            "--yes": "--yes",
+            "--identity": f"--identity {KEY}",
+            "--root-key": self.root_keys(),
+            "--gone": " ".join(f"--gone {name}" for name in self.gone),
+            "--cluster-name": f"--cluster-name {machine.name}",
+        }
+        if self._cluster.setup.is_apart:
+            answers |= self._bring_api_files()
+        while True:
+            screen = self.attempt(line, machine, with_credentials=with_credentials)
+            error = screen.text.rpartition("Error:")[2] if screen.status and "Error:" in screen.text else ""
+            answer = next((text for option, text in answers.items() if option in error and option not in line), "")
+            if not answer:
+                return screen
+            line = f"{line} {answer}"
+
+    def _bring_api_files(self) -> dict[str, str]:
+        """Copy what the API server's machine has into the safe. Returns the options that name the copies."""
+        options = {}
+        for option, path in (("--kubeconfig", "/etc/kubernetes/admin.conf"), ("--encryption-config", ENCRYPTION)):
+            if (machine := self._site.machines.get("api")) and machine.path(path).exists():
+                (self._site.safe / option[2:]).write_bytes(machine.path(path).read_bytes())
+                options[option] = f"{option} {SAFE}/{option[2:]}"
+        return options
+
+    def root_keys(self, option: str = "--root-key") -> str:
+        return " ".join(f"{option} {SAFE}/{kit.name}" for kit in sorted(self._site.safe.glob("recovery-*.txt")))
+
+    def move_keys_away(self, machine: Machine | None = None) -> None:
+        move = "find /etc/backstay -name '*.key' -o -name 'recovery-*.txt' | sudo xargs -r mv -t"
+        self.type(f"sudo {move} {SAFE} && sudo chown -R $USER: {SAFE}", machine)
+
+    def edit_configuration(self, old: str, new: str) -> None:
+        """Change backstay.toml on each member."""
+        self._site.tell(f"In {CONFIGURATION}, {old!r} becomes {new!r}")
+        for machine in self._cluster.members:
+            file = machine.path(CONFIGURATION)
+            assert old in file.read_text()
+            file.write_text(file.read_text().replace(old, new, 1))
+
+    def status(self) -> dict[str, Any]:
+        """The JSON of `status`, which must end with 0."""
+        self._look_at_status(self._cluster.members[0])
+        screen = self.attempt("sudo backstay status -o json 2>/dev/null")
+        require(screen.status == 0, "status is not OK")
+        return json.loads(screen.text)[0]
+
+    def find_alarm(self) -> tuple[Machine, Screen] | None:
+        """The first screen of `doctor` or `status` that does not end with 0. A broken etcd comes before the backups."""
+        first, is_alone = self._cluster.members[0], len(self._cluster.members) == 1
+        statuses = [(machine, self._look_at_status(machine)) for machine in self._cluster.members]
+        doctor = "sudo backstay doctor" if is_alone else f"backstay doctor --hosts {self.hosts}"
+        diagnosis = first, self.attempt(f"{doctor} {_SKIPPED}", first)
+        screens = [*statuses, diagnosis] if diagnosis[1].status in (0, WARNINGS) else [diagnosis]
+        return next(((machine, screen) for machine, screen in screens if screen.status), None)
+
+    def _look_at_status(self, machine: Machine) -> Screen:
+        """An archive needs some real seconds after its start, and after a jump of the clock."""
+        deadline = time.monotonic() + _ARCHIVE_SECONDS
+        while "[archive-behind]" in (screen := self.attempt("sudo backstay status", machine)).text:
+            if time.monotonic() > deadline:
+                break
+            time.sleep(2)
+        return screen
+
+    def paste_advice(self) -> None:
+        """Paste the first command of each alarm that changes something, until the alarm ends, or repeats its command."""
+        pasted: list[tuple[str, str]] = []
+        while (alarm := self.find_alarm()) is not None:
+            machine, screen = alarm
+            line = next(self._advice(machine, screen), None)
+            if line is None or (machine.name, line) in pasted:
+                return
+            pasted.append((machine.name, line))
+            require(len(pasted) <= MOST_COMMANDS, f"an alarm needs more than {MOST_COMMANDS} commands")
+            self.paste(line, machine)
+
+    def _advice(self, machine: Machine, screen: Screen) -> Iterator[str]:
+        """The commands and settings of a screen. If all its commands only read, they are typed, and their advice follows."""
+        yield from _SETTING.findall(screen.text)
+        yield from filter(changes_something, commands_in(screen))
+        for line in commands_in(screen):
+            if "backstay status" in line:
+                yield from filter(changes_something, commands_in(self.attempt(line, machine)))
+
+    def paste(self, line: str, machine: Machine) -> Screen:
+        if _SETTING.fullmatch(line):
+            self.edit_configuration("[clusters.etcd]\n", f"[clusters.etcd]\n{line}\n")
+            self.keeps_keys_elsewhere = True
+            return Screen(0, "")
+        line = _KIT.sub(rf"{SAFE}/\g<0>", line).replace("--root-key KIT", self.root_keys())
+        screen = self._answer_questions(line, machine, with_credentials=not machine.path(VARIABLES).exists())
+        if "--recovery-kit" in line:
+            self.move_keys_away(machine)
+        return screen
+
+    def let_timers_fire(self, *minutes: int) -> None:
+        """The timers fire after each of these pauses."""
+        for pause in minutes:
+            self._site.wait(timedelta(minutes=pause))
+            self._site.tell("The timers fire")
+            earlier = len(self._site.alerts)
+            for machine in self._cluster.members:
+                self._site.redate()
+                self._site.systemd[machine.name].fire_timers()
+            for alert in self._site.alerts[earlier:]:
+                self._site.note(f"ALERT {alert['state']}: {alert['text']}")
+
+    def sleep(self) -> None:
+        """Let a night pass. Of several hosts, another one makes the backup if the first has not."""
+        self._site.wait_until("02:00")
+        self.let_timers_fire(*((1, 15) if self._cluster.setup.hosts > 1 else (1,)))
+        self._site.wait_until("10:00")
+        self.let_timers_fire(0)
+
+
+def commands_in(screen: Screen) -> list[str]:
+    """The command that `doctor` calls NEXT is the first."""
+    next_step = "".join(re.findall(r"^NEXT:.*\n", screen.text, re.MULTILINE))
+    lines = (without_note(line).strip() for line in _COMMAND.findall(next_step + screen.text))
+    return [line for line in lines if not _NO_ADVICE.search(line)]
