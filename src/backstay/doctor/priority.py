@@ -177,7 +177,6 @@ PRECAUTIONS = frozenset(
     kind.code
     for kind in (
         members.MANIFEST_UNSEALED,
-        members.MEMBERS_DIFFER_FROM_MANIFEST,
         disk.MODE_TOO_OPEN,
         releases.RELEASE_DEFECT,
         releases.V2_CONTENT_AHEAD,

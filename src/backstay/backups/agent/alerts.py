@@ -114,8 +114,8 @@ VERDICT = Topic(
 )
 ETCD = Topic(
     name="BackstayEtcdAtRisk",
-    failing="The etcd of {} needs attention",
-    ok="The trouble with the etcd of {} is over",
+    failing="The cluster {} needs attention",
+    ok="The trouble with the cluster {} is over",
     ok_text="On {}, backstay no longer reports a trouble of etcd.\n",
 )
 """Not among the `TOPICS`, which are about backups."""

@@ -153,7 +153,7 @@ LEARNER_NOT_STARTED = declare(
 )
 MEMBERS_DIFFER_FROM_MANIFEST = declare(
     "members-differ-from-manifest",
-    Severity.WARNING,
+    Severity.NOTE,
     "--initial-cluster in etcd's manifest or unit does not list the same members as the cluster. etcd uses this flag only when "
     "it starts without data.",
     "correct --initial-cluster in etcd's manifest or unit; this is not urgent",
