@@ -319,10 +319,7 @@ class ClusterStatus:
 
     @property
     def troubles(self) -> tuple[Finding, ...]:
-        """The findings that rule out OK, the most urgent first.
-
-        A storage that was not read may explain the others, and a rebuilt machine may explain that.
-        """
+        """The findings that rule out OK, the most urgent first. A rebuilt machine or an unread storage may explain the others."""
 
         def urgency(finding: Finding) -> tuple[bool, bool, bool, Severity, bool]:
             is_rebuilt = self.causes.get(finding) == Cause(errors.RECOVERY_UNFINISHED.code)

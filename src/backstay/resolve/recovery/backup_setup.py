@@ -39,7 +39,7 @@ def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
     file, configuration = located
     own = replace(access, config=str(file)).of(configuration)
     clusters = (cluster for cluster in configuration.clusters.values() if is_new or lacks_all_keys(cluster, own))
-    reminders = []
+    reminders: list[str] = []
     for cluster in clusters:
         reminders += filter(None, [mount_first(cluster)])
         reminders += (f"to make backups again, run `{command}`" for command in setup_commands(cluster, own))
