@@ -252,3 +252,10 @@ def test_a_run_removes_the_history_that_a_restore_has_secured_a_week_ago(host: H
         os.utime(directory / name, (time.time() - days * 86400,) * 2)
     host.night()
     assert [file.name for file in directory.iterdir()] == ["etcd-new.db.age"]
+
+
+def test_a_run_on_a_terminal_breaks_no_command(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("backstay.cli.output.line_wrap.width", lambda: 40)
+    host.night(delete=SHOP)
+    assert "  Bring it back:  backstay kube restore near -n webshop\n" in host.out
+    assert "namespace webshop (20 objects) was deleted" not in host.out, "sentences are wrapped"

@@ -27,6 +27,8 @@ _UNBROKEN = re.compile(
     r"|\b\d{4}-\d\d-\d\d \d\d:[\d:]+(?: UTC)?"
     r"|\d (?:[kMGT]?B|s|min|h|days)\b"
 )
+_COMMAND_LINE = re.compile(r" +(?:[\w ]+:  +)?(?:sudo|backstay) ")
+"""An indented line that is a command, perhaps after a label."""
 _GLUE = "\x00"
 
 
@@ -80,5 +82,10 @@ def paragraph(text: str, *, indent: str = "  ") -> str:
 
 
 def wrapped_lines(text: str) -> str:
-    """Wrap each line of `text` by itself, and indent its further parts more than its beginning."""
-    return "\n".join(paragraph(line, indent=" " * (len(line) - len(line.lstrip()) + 2)) for line in text.split("\n"))
+    """Wrap each line of `text` by itself, and indent its further parts more than its beginning. Commands stay whole."""
+    return "\n".join(
+        from_here(line)
+        if _COMMAND_LINE.match(line)
+        else paragraph(line, indent=" " * (len(line) - len(line.lstrip()) + 2))
+        for line in text.split("\n")
+    )

@@ -135,8 +135,10 @@ def cluster_status(
 
 
 def _has_alert(access: Access) -> bool | None:
-    configuration = access.configuration
-    return None if configuration is None else bool(configuration.receivers or access.environment.get(VARIABLE))
+    """The variable may be among those that `deploy systemd` has saved for the units."""
+    if access.configuration is None:
+        return None
+    return bool(access.configuration.receivers or access.for_recovery(access.root).environment.get(VARIABLE))
 
 
 def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:

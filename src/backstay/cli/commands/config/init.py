@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backups.agent.alert_receivers import NO_ALERT, read_receiver
+from backstay.backups.agent.alert_receivers import NO_ALERT, VARIABLE, read_receiver
 from backstay.backups.companions.gaps import gaps, layout_for
 from backstay.backups.companions.paths import KUBELET_INSTANCE
 from backstay.backups.create.init import new_recipient
@@ -248,7 +248,7 @@ def command(
             dry_run=call.dry_run,
             now=call.now(),
             undeletable=undeletable,
-            has_alert=bool(receivers),
+            has_alert=bool(receivers or environment.get(VARIABLE)),
         ),
     )
 

@@ -175,10 +175,10 @@ class StateFinder:
     def _warn_of_expiry(self) -> None:
         if self._is_folder:
             file = Path(self._source, f"etcd-{self._call.now():%Y%m%dT%H%M%SZ}.db")
-            save = suggest(OWN, "sudo backstay snapshot save {}{}", file, typed_connection())
+            save = suggest(OWN, "backstay snapshot save {}{}", file, typed_connection())
         else:
             cluster = options("--cluster", filter(None, [self.kube.sources.cluster]))
-            save = suggest(OWN, "sudo backstay backup {}{}{}", self._source, cluster, typed_connection())
+            save = suggest(OWN, "backstay backup {}{}{}", self._source, cluster, typed_connection())
         self._call.reporting.warn(
             advice(
                 "run `{}` now: only etcd has the state just before the accident, and forgets it within minutes", save
