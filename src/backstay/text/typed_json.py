@@ -61,6 +61,8 @@ def _decode(kind: Any, value: Any, where: str) -> Any:
         return array("Q", _decode(bytes, value, where))
     if origin is tuple:
         return _decode_tuple(arguments, value, where)
+    if origin is list:
+        return [_decode(arguments[0], item, where) for item in _expect(list, value, where)]
     if origin in (dict, Mapping):
         return {name: _decode(arguments[1], item, where) for name, item in _expect(dict, value, where).items()}
     if hasattr(kind, "__dataclass_fields__"):
