@@ -22,7 +22,7 @@ from itertools import islice
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.plain.file_names import COMPANIONS, HOLD_SUFFIX, RELEASE_SUFFIX
+from backstay.backups.plain.file_names import is_sidecar
 from backstay.durable import scratch_directory
 from backstay.formats.data_directory import DATABASE, MEMBER, SNAP
 from backstay.repository.object_names import DESCRIPTION
@@ -38,7 +38,6 @@ DATA_DIRECTORY = "data directory"
 UNAVAILABLE = (errors.BlobNotFound, errors.StorageDenied, errors.SourceChanged)
 """One file of a bucket cannot be had: its writer has deleted it meanwhile, or it has moved to an archive class."""
 _BEGINNING_BYTES = 64 << 10
-_BESIDE = (".json", ".sha256", ".sha256sum", ".md5", ".sig", ".txt", ".log", ".lock", ".meta", ".yaml", ".yml", ".toml")
 _SNAPSHOT_SUFFIXES = {".db", ".snap", ".snapshot", ".backup", ".bak", ".bolt"}
 _SNAPSHOT_WORDS = re.compile(r"snap|\d{4}|(?:backup|etcd)(?:[-_]\w*)?$", re.IGNORECASE)
 _MOST_ENTRIES = 2000
@@ -150,7 +149,7 @@ def _first_snapshots(folder: Path) -> Iterator[Candidate]:
 
 def may_be_backup(name: str) -> bool:
     """Whether a file may be a backup, by its name and the names of its folders."""
-    return not any(map(_is_ignored, name.split("/"))) and Path(name).suffix.lower() not in _BESIDE
+    return not any(map(_is_ignored, name.split("/"))) and not is_sidecar(name)
 
 
 def _is_ignored(name: str) -> bool:
@@ -241,7 +240,7 @@ def _look(path: Path, *, is_named: bool) -> Candidate:
 
 
 def _judge(path: Path, size: int, changed: float, beginning: Callable[[], Glance], *, is_named: bool) -> Candidate:
-    if not is_named and (path.suffix.lower() in (*_BESIDE, HOLD_SUFFIX, RELEASE_SUFFIX) or COMPANIONS in path.name):
+    if not is_named and is_sidecar(path.name):
         return Candidate(path, FileRole.BESIDE, size, changed)
     may_be_one = is_named or _is_named_like_snapshot(path)
     if not is_named and is_unfinished(path.name):

@@ -24,6 +24,7 @@ _NAME = re.compile(
     rf"(?P<encrypted>{re.escape(AGE)}|{re.escape(GPG)})?(?P<record>{re.escape(RECORD_SUFFIX)})?",
     re.ASCII,
 )
+_OF_SCRIPTS = (".sha256", ".sha256sum", ".md5", ".sig", ".txt", ".log", ".lock", ".meta", ".yaml", ".yml", ".toml")
 _FORMAT = "%Y%m%d-%H%M%S"
 
 
@@ -72,6 +73,11 @@ def free_time(saved: datetime, taken: Collection[str]) -> datetime:
     while f"{saved.astimezone(UTC):{_FORMAT}}" in stamps:
         saved += timedelta(seconds=1)
     return saved
+
+
+def is_sidecar(name: str) -> bool:
+    """Whether backstay or a script keeps a file of this name beside a backup. Such a file is not a backup itself."""
+    return name.lower().endswith((RECORD_SUFFIX, HOLD_SUFFIX, RELEASE_SUFFIX, *_OF_SCRIPTS)) or COMPANIONS in name
 
 
 def record_name(backup: str) -> str:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from backstay.backups.plain.file_names import record_name
+from backstay.backups.plain.file_names import is_sidecar, record_name
 from backstay.backups.plain.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, endpoint_of, origin_of
 from backstay.errors import BackstayError
 from backstay.host import DiskSpace, Host
@@ -146,7 +146,7 @@ def _is_snapshot(path: Path) -> bool:
         return False
     # A packed file, or a file without a valid beginning, counts as a snapshot if its name looks like one.
     is_called_one = ".db" in name or ("etcd" in name and "snap" in name) or "on-demand" in name
-    return is_called_one and not name.endswith((*_ARCHIVES, ".json", ".hold", ".sha256", ".md5", ".yaml", ".log"))
+    return is_called_one and not name.endswith(_ARCHIVES) and not is_sidecar(name)
 
 
 def _head_of(path: Path) -> bytes:

@@ -39,7 +39,7 @@ def test_a_snapshot_is_found_under_any_name(name: str, tmp_path: Path) -> None:
 def test_companions_and_unfinished_files_are_no_snapshots(tmp_path: Path) -> None:
     folder = tmp_path / "backup"
     folder.mkdir()
-    for name in ("static_kuberesources_1.tar.gz", "etcd.db.sha256", "notes.txt", "etcd.db.part"):
+    for name in ("static_kuberesources_1.tar.gz", "etcd.db.sha256", "notes.txt", "etcd.db.part", "etcd.db.released"):
         (folder / name).write_bytes(gzip.compress(b"x"))
     (folder / "etcd.db.gz").write_bytes(gzip.compress(golden.snapshot("3.5.35")))
     assert found_on(tmp_path) == {"backup/etcd.db.gz": ("", None)}
