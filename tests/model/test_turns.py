@@ -14,6 +14,7 @@ from unittest import mock
 import pytest
 
 from backstay.cli.app import run
+from backstay.crypto.key_slots import identity_of
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support.harness.sampling import few
@@ -117,6 +118,22 @@ def test_each_night_has_one_backup_and_one_drill_although_a_host_dies(nightly: H
         nightly.run("cp2", "revoke", copy, "cp1", "--root-key", f"recovery-{copy}.txt")
     nightly.slot(nightly.next_night())
     assert nightly.subjects() == ["No host that backs up etcd is silent any more"]
+
+
+def test_a_host_that_saves_a_plain_copy_while_it_waits_sends_no_alert(nightly: Hosts) -> None:
+    file, files = nightly.root / "backstay.toml", nightly.root / "files"
+    files.mkdir()
+    plain = f'[repositories.files]\nform = "plain"\nlocation = "{files}"\nrecipients = ["{identity_of(bytes(32)).public}"]\n'
+    file.write_text(file.read_text().replace('["near", "far"]', '["near", "far", "files"]') + plain)
+    nightly.now = nightly.next_night()
+    for host in nightly.alive:
+        nightly.run(host, "run", "--now")
+        nightly.now += timedelta(seconds=1)
+    nightly.now = nightly.next_night() + timedelta(minutes=1)
+    report = nightly.start("cp3")
+    assert [copy["name"] for copy in report["copies"] if copy["point"]] == ["files"]
+    nightly.slot(nightly.now)
+    assert (nightly.saved, nightly.subjects()) == (["cp1"], [])
 
 
 def test_the_others_wait_for_a_claim_but_only_for_as_long_as_a_backup_may_take(nightly: Hosts) -> None:

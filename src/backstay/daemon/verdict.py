@@ -60,11 +60,12 @@ class RunVerdict:
 
     def renew(self, report: AgentReport, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]) -> None:
         """Reach a new verdict if one is due, send its alert, and add the run to the record. Call this with the lock."""
-        # While another host makes a backup, one repository may have it before the other.
         if not report.due and (report.turn_of or not is_outdated(self._last, self._basis(now), self._promise, now)):
             return
         spool = self._spool()
         spool.add(entries_of_run(report, self._cluster.plain_copies))
+        if report.turn_of:  # until that host has made its backup, the shared repositories are behind the other copies
+            return
         wiring = replace(wiring, reporter=SilentReporter(), reads_only_new=True)
         silent = {outcome.name: outcome.failure for outcome in report.outcomes if isinstance(outcome.failure, _SILENT)}
         status = cluster_status(self._cluster, self._promise, wiring, unreachable=silent, is_own_run=True)
