@@ -69,6 +69,7 @@ def rotate_backup_keys(life: Installation) -> None:
 def rotate_credentials(life: Installation) -> None:
     """etcd gets a new password and the bucket a new key. The user edits the file of the units, as the manual says."""
     credentials = life.user.credentials
+    life.control_archives("stop")
     if life.setup.has_passwords:
         credentials["BACKSTAY_PASSWORD"] += "-again"
         life.cluster.change_password("root", credentials["BACKSTAY_PASSWORD"])
@@ -78,7 +79,7 @@ def rotate_credentials(life: Installation) -> None:
     for machine in life.cluster.members:
         for name in credentials.keys() - {"AWS_ACCESS_KEY_ID"}:
             life.user.type(f"sudo sed -i 's/^{name}=.*/{name}={credentials[name]}/' {VARIABLES}", machine)
-    life.restart_archives()
+    life.control_archives("start")
 
 
 def renew_certificates(life: Installation) -> None:
@@ -103,12 +104,10 @@ def defragment(life: Installation) -> None:
 
 
 def upgrade(life: Installation) -> None:
-    life.user.sleep()
-    life.user.sleep()
     life.source = "/opt/tested"
     for machine in life.cluster.members:
         machine.install_backstay(life.source)
-    life.restart_archives()
+    life.control_archives("restart")
     for machine in life.cluster.members:
         life.user.type("sudo backstay run --test", machine)
 
@@ -133,7 +132,7 @@ def cut_off_member(life: Installation) -> Iterator[None]:
     life.site.tell(f"{victim.name} is cut off")
     victim.do("; ".join(f"ip route add blackhole {address}" for address in others))
     life.let_client_write()
-    life.user.let_timers_fire(6, 16)
+    life.user.let_timers_fire(6, 16, 16)
     life.user.sleep()
     yield
     victim.do("; ".join(f"ip route delete blackhole {address}" for address in others))
@@ -192,7 +191,7 @@ def destroyed_database(life: Installation) -> Iterator[None]:
         life.site.tell(f"The database of {victim.name} is destroyed")
         victim.do(f"dd if=/dev/zero of={DATA}/member/snap/db bs=4096 count=16 conv=notrunc status=none")
         victim.write(f"{MANIFESTS}/etcd.yaml", manifest, 0o600)
-    life.user.let_timers_fire(6, 16)
+    life.user.let_timers_fire(6, 16, 16)
     yield
 
 
@@ -205,7 +204,7 @@ def lost_member(life: Installation) -> Iterator[None]:
     cluster.members.remove(lost)
     life.site.destroy(lost)
     life.let_client_write()
-    user.let_timers_fire(6, 16)
+    user.let_timers_fire(6, 16, 16)
     yield
     user.gone = [lost.name]
     cluster.members.append(life.new_machine())

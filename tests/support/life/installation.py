@@ -78,6 +78,8 @@ class Installation:
         self.user.type(f"sudo backstay config init {' '.join(options)} {CONFIGURATION}", with_credentials=True)
         if self.setup.far == "plain":
             self._add_plain_copy()
+        if self.source == "/opt/released":  # its `deploy --hosts` cannot read the kits while they are root's
+            self.user.move_keys_away()
         self.deploy()
         self.user.move_keys_away()
 
@@ -104,10 +106,10 @@ class Installation:
             self.user.paste_advice()
             self.user.sleep()
 
-    def restart_archives(self) -> None:
+    def control_archives(self, verb: str) -> None:
         if self.setup.has_archive:
             for machine in self.cluster.members:
-                self.user.type("sudo systemctl restart backstay-etcd-archive.service", machine)
+                self.user.type(f"sudo systemctl {verb} backstay-etcd-archive.service", machine)
 
     def has_backed_up_tonight(self) -> bool:
         return self.site.now - datetime.fromisoformat(self.user.status()["last_point"]) < timedelta(hours=9)

@@ -61,6 +61,9 @@ def _printed_script(plan: Plan, file: Path) -> Iterator[TextIO]:
 
 
 def _play(life: Installation, event: str) -> None:
+    if event == UPGRADE:  # the promises hold from the upgrade on
+        life.user.sleep()
+        life.user.sleep()
     earlier = len(life.site.alerts)
     if event in events.ORDINARY:
         events.ORDINARY[event](life)
