@@ -115,13 +115,16 @@ def hash_kv(
     at: Revision,
     compact_revision: Revision,
     rule: HashRule = CURRENT_RULE,
+    *,
+    is_compacting: bool = False,
 ) -> HashKV:
     """The HashKV of the records in `pages` at revision `at`, which the caller has checked with `check_revision`.
 
-    It takes two passes, and one entry in memory for each user key with a record at or below `at`.
+    It takes two passes, and one entry in memory for each user key with a record at or below `at`. With `is_compacting`, it is the
+    hash that etcd stores while it compacts at `at`: `keep` then also has the tombstones of `at`, so it is not empty.
     """
     kept, live = _kept_positions(pages, at, compact_revision)
-    if not live:
+    if not live and not is_compacting:
         # `keep` is empty, so the rule would skip nothing, not even records that a compaction deletes. The new `kept` skips them.
         kept, _ = _kept_positions(pages, compact_revision, compact_revision)
     return feed_hash(pages, at, compact_revision, kept, rule)

@@ -26,7 +26,9 @@ _MEMORY_BYTES = 64 << 10
 """The number of bytes that one call reads from the records in memory. Each call takes less than a tenth of a millisecond."""
 
 
-def plan_hash_kv(state: StoreState, at: Revision, compacted: Revision) -> Callable[[], HashKV]:
+def plan_hash_kv(
+    state: StoreState, at: Revision, compacted: Revision, *, is_compacting: bool = False
+) -> Callable[[], HashKV]:
     """A function that computes HashKV of the present store at revision `at`, as if it was compacted at `compacted`.
 
     Call the function on any thread. It raises `FormatError` if the base is damaged.
@@ -34,8 +36,8 @@ def plan_hash_kv(state: StoreState, at: Revision, compacted: Revision) -> Callab
     base, newer = state.base, state.frozen_rows()
 
     def compute() -> HashKV:
-        found = _native_hash(base.database, newer, at, compacted) if native.absent is None else None
-        return found or hashkv.hash_kv(partial(record_pages, base, newer), at, compacted)
+        found = _native_hash(base.database, newer, at, compacted, is_compacting) if native.absent is None else None
+        return found or hashkv.hash_kv(partial(record_pages, base, newer), at, compacted, is_compacting=is_compacting)
 
     return compute
 
@@ -49,7 +51,9 @@ def survey_natively(database: Database, compacted: Revision, at: Revision) -> na
     return kernel if kernel is not None and _read_all(kernel.read, buffer) else None
 
 
-def _native_hash(database: Database, rows: Iterable[Row], at: Revision, compacted: Revision) -> HashKV | None:
+def _native_hash(
+    database: Database, rows: Iterable[Row], at: Revision, compacted: Revision, is_compacting: bool
+) -> HashKV | None:
     """The hash, computed by the extension; None if the Python version must do it."""
     buffer, kernel = database.buffer, survey_natively(database, compacted, at)
     if kernel is None:
@@ -64,6 +68,9 @@ def _native_hash(database: Database, rows: Iterable[Row], at: Revision, compacte
                 return None
             done = added
             time.sleep(time.perf_counter() - begun)
+    _, _, live_keys, _, _ = kernel.totals
+    if is_compacting and not live_keys:
+        return None  # only the Python version has the rule for the compaction of an emptied store
     if not kernel.begin_hash(buffer, at, compacted, CURRENT_RULE.skips_tombstone_at_compaction, False):
         return None
     if not _read_all(kernel.read_hash, buffer) or kernel.hash_kv is None:

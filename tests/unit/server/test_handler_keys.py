@@ -228,6 +228,18 @@ def test_the_hash_at_a_physical_compaction_is_that_of_before() -> None:
     assert (after.hash, after.compact_revision, after.hash_revision) == (before.hash, before.compact_revision, 22)
 
 
+def test_the_hash_at_the_compaction_of_an_emptied_store_is_that_of_etcd() -> None:
+    """etcd leaves out the records up to the previous compaction, although they count in its hash of before."""
+    served = HandlerWithStore()
+    served.put(b"a", b"1")
+    served.put(b"b", b"1")
+    served.call(Op.COMPACT, rpc.CompactionRequest(revision=3, physical=True))
+    served.call(Op.DELETE_RANGE, rpc.DeleteRangeRequest(key=b"a", range_end=b"c"))
+    served.call(Op.COMPACT, rpc.CompactionRequest(revision=4, physical=True))
+    found = served.ask(Op.HASH_KV, rpc.HashKVRequest(revision=4), rpc.HashKVResponse)
+    assert (found.hash, found.compact_revision) == (842926332, 3)  # the answer of etcd 3.7.3
+
+
 def test_transactions_are_as_deep_as_operations_allow() -> None:
     """protobuf's decoder and encoder give up earlier, and a refusal after the change would end the store."""
 

@@ -59,7 +59,7 @@ class CompactionHashes:
 
         `done` is also called if the store is damaged. The next request for a hash then gets the error. Raises `Refused`.
         """
-        plan = plan_hash_kv(context.engine.state, Revision(revision), compacted)
+        plan = plan_hash_kv(context.engine.state, Revision(revision), compacted, is_compacting=True)
 
         def work() -> None:
             try:
