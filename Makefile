@@ -37,13 +37,13 @@ docs: ## the manual as a site with a search, in build/site; a broken link fails 
 check: environment ## lint, types and the unit tests of what changed since main (or BASE=COMMIT); about a minute
 	@BASE="$(BASE)" $(RUN) -m tools.run_tests check -- $(PYTEST_ARGS)
 
-test: environment ## lint, types, the fast tests, and the main journeys on real etcd: 8 minutes (PYTEST_ARGS='-k name' chooses)
+test: environment ## lint, types, the fast tests, and the main journeys on real etcd (PYTEST_ARGS='-k name' chooses)
 	@$(SUITE)
 
-test-integration: environment ## real etcd and storage servers, crashes, faults, the manual, and every release's formats: 20 minutes
+test-integration: environment ## real etcd and storage servers, crashes, faults, the manual, and every release's formats
 	@$(SUITE)
 
-test-recovery: environment ## every written scenario of hosts, pods and repairs, with its interruptions: 75 minutes
+test-recovery: environment ## every written scenario of hosts, pods and repairs, with its interruptions
 	@$(SUITE)
 
 soak: environment ## generated cases and older releases of etcd, in a random order, for MINUTES=30, or CASES=1-500; SEED=N repeats a run
@@ -67,7 +67,7 @@ peers-kubernetes: environment ## three releases of Kubernetes' API server, contr
 test-kubernetes: peers-kubernetes ## restore and recover under real API servers; Kubernetes on backstay serve
 	@$(SUITE)
 
-test-cluster: peers ## the course on a real kubeadm cluster, in virtual machines; needs root, apt and micromamba
+test-cluster: peers ## backups and recoveries on a real kubeadm cluster, in virtual machines; needs root, apt and micromamba
 	@$(RUN) -m tools.cluster
 	@$(SUITE)
 

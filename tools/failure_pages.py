@@ -33,7 +33,7 @@ def failure_pages() -> dict[Path, str]:
 
 
 def _findings(cause: str) -> Iterator[str]:
-    yield from ("", "## Findings", "", "`doctor --verbose` prints a code for each problem that it finds.", "")
+    yield from ("", "## Findings", "")
     for kind in dict.fromkeys(kind for rule in RULES if rule.cause == cause for kind in rule.proven_by):
         yield from (f"**`{kind.code}`**: {kind.meaning}", "", f"* {_sentences(kind.remedy)}")
         for row in (row for row in signatures.ALL if row.proves == kind and row.remedy):

@@ -66,7 +66,7 @@ def commands_page() -> str:
         "# Commands", "", "Made from the help of the commands by `tools/generate_reference.py`.",
         "REPO is a repository: a directory or bucket with backups. An *identity* is a secret key that decrypts them, and a",
         "*recipient* is its public key. The [glossary](glossary.md) explains the other terms.",
-        "", f"## {COMMON}", "", "Many commands take these options. Each command names the groups that it takes.",
+        "", f"## {COMMON}", "", "Every command takes `-h, --help`, and names which of these groups it takes.",
     ]  # fmt: skip
     for title, records in common.items():
         lines += ["", f"### {_heading(title)}", "", *_options_table(title, list(records.values()))]
@@ -123,6 +123,8 @@ def command_lines(ctx: click.Context, common: Common, *, without: tuple[str, ...
     for title, records in sections(ctx).items():
         if title in without:
             continue
+        if ctx.parent is not None:
+            records = [each for each in records if _long_name(each) != "--help"]
         group = common.get(title, {})
         if group and group.keys() <= {_long_name(each) for each in records}:
             links.append(f"[{_heading(title).lower()}](#{_heading(title).lower().replace(' ', '-')})")

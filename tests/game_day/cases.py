@@ -161,7 +161,7 @@ def _accident(chance: random.Random, members: int) -> Accident:
 
 
 def _without_hidden_deletions(accidents: tuple[Accident, ...]) -> Iterator[Accident]:
-    """Few keys are written between a deletion and the next backup: many new ones would hide it (docs/guide/retention.md)."""
+    """Few keys are written between a deletion and the next backup: many new ones would hide it (docs/reference/retention.md)."""
     is_unseen = False
     for accident in accidents:
         is_unseen |= accident.kind == "mass-deletion"

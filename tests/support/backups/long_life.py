@@ -56,7 +56,7 @@ class Setup:
         ]
 
     def kept(self, backups: Sequence[Backup]) -> set[str]:
-        """The backups that stay, by docs/guide/retention.md."""
+        """The backups that stay, by docs/reference/retention.md."""
         newest = backups[-1].time
         all_since = newest - DAY * (max(self.archive_days, 1) if self.counts else 7)
         kept = [*backups[-3:], *(backup for backup in backups if backup.time >= all_since)]

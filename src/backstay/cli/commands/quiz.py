@@ -33,7 +33,7 @@ from backstay.lab.state.progress import edit_progress
     "--section",
     type=click.IntRange(2, 11),
     metavar="N",
-    help="Only questions about this section of the etcd course (docs/course.md).",
+    help="Only questions about this section of docs/course.md.",
 )
 @click.option(
     "--count", type=click.IntRange(min=1), default=10, show_default=True, metavar="N", help="The number of questions."
@@ -57,7 +57,7 @@ def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -
     program = find_etcd(etcd, "") if etcd is not None else None
     with bench(WORLD, program, output.Steps(call.reporting)) as lab:
         click.echo(
-            "An etcd with the cluster of the course is running. !COMMAND runs a command on it, Enter alone shows the answer, and "
+            "An etcd with a sample cluster is running. !COMMAND runs a command on it, Enter alone shows the answer, and "
             "Ctrl-D ends the quiz.\n"
         )
         right = asked = 0
