@@ -1,7 +1,7 @@
 """Makes the small cluster that docs/course.md looks at: `python -m tests.support.samples.course_cluster DIRECTORY`, on a real API
 server.
 
-Everything that the course creates, in its order, on etcd, kube-apiserver and kube-controller-manager; a few lines stand in for
+Everything that its examples show, in its order, on etcd, kube-apiserver and kube-controller-manager; a few lines stand in for
 scheduler and kubelet. Two snapshots come of it: before and after somebody deletes the namespace `production`. What is in
 `src/backstay/lab/course` was made so once; the labs, the pages and their tests read that.
 """

@@ -1,4 +1,4 @@
-"""The cluster that the course builds, as two snapshots: `before` and `after` the namespace `production` was deleted."""
+"""The cluster of docs/course.md, as two snapshots: `before` and `after` the namespace `production` was deleted."""
 
 from __future__ import annotations
 
