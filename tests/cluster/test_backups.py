@@ -133,6 +133,28 @@ def start_unit(host: Host, later: str = "1 day") -> list[str]:
     return [subject for subject in subjects if subject != "Backups of etcd need attention"]
 
 
+def test_the_timer_alerts_about_a_filling_disk_and_about_its_end(host: Host) -> None:
+    host.check(f"mv {ETCD_MANIFEST} .")
+    host.until("! pgrep -x etcd")
+    host.check("mv /var/lib/etcd old; mkdir /var/lib/etcd; mount -t tmpfs -o size=1g,mode=700 etcd /var/lib/etcd")
+    host.check(f"cp -a old/. /var/lib/etcd; mv etcd.yaml {ETCD_MANIFEST}")
+    host.until_ready()
+    set_up(host)
+    mail_alerts(host)
+    host.type(README, "sudo backstay deploy systemd --start")
+
+    def mails_after(command: str, subject: str) -> str:
+        """The timer alone starts the run that looks."""
+        host.check(f": >/var/lib/backstay/mails; {command}; date -s '+6 minutes'")
+        host.until(f"grep -q '^Subject: {subject}' /var/lib/backstay/mails", 300)
+        return host.check("cat /var/lib/backstay/mails")
+
+    fill = "fallocate -l $(($(df -B1 --output=avail /var/lib/etcd | tail -1) - 90000000)) /var/lib/etcd/other"
+    assert "disk-low" in mails_after(fill, "The cluster etcd needs attention")
+    assert "disk-low" in host.run("sudo backstay status -o json").out
+    mails_after("rm /var/lib/etcd/other", "The trouble with the cluster etcd is over")
+
+
 def test_a_dead_share_and_a_killed_run_alert(boot: Boot) -> None:
     (host,) = boot("node")
     host.check("systemctl stop kubelet; systemd-run backstay serve --data-dir /var/lib/store")

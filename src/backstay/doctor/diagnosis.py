@@ -119,8 +119,15 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
         )
     unhealthy = next(_unhealthy_clusters(findings, facts), None)
     if unhealthy is not None and checks_members:
-        return unhealthy
+        return stalled if stalled is not None and _is_late_answer(unhealthy, facts) else unhealthy
     return stalled or _without_cause(findings, unhealthy.proof if unhealthy is not None else None, facts)
+
+
+def _is_late_answer(unhealthy: Diagnosis, facts: Facts) -> bool:
+    """A slow member that misses one deadline seems not to serve, although all members are up and have a leader."""
+    are_all_up = facts.live is not None and len(facts.vitals) >= len(facts.live.members)
+    is_warning = unhealthy.proof is not None and unhealthy.proof.severity is Severity.WARNING
+    return unhealthy.cause == UNKNOWN and is_warning and are_all_up
 
 
 def _of_stalls(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis | None:

@@ -56,7 +56,7 @@ def judge(facts: Facts, history: WatchHistory) -> Outcome:
     for finding, patience in _troubles(facts):
         key = f"{finding.code} {finding.subject}"
         first = min(now, history.sightings[key].first) if key in history.sightings else now
-        sightings[key] = Sighting(first=first, last=now)
+        sightings[key] = Sighting(first=first, last=now, free_bytes=_room(finding.code, sample))
         if now - first >= patience:
             findings.append(finding)
     settling = dict(_settling(history, sample))
@@ -96,16 +96,13 @@ def _absences(facts: Facts) -> Iterator[Finding]:
 
 
 def _settling(history: WatchHistory, sample: Sample) -> Iterator[tuple[str, Sighting]]:
-    """The recent warnings about room, if there is hardly more room now."""
-    for before in history.samples[-1:]:
-        is_tight = {
-            disk.DISK_LOW.code: not _has_grown(before.free_bytes, sample.free_bytes),
-            quota.QUOTA_FORECAST.code: not _has_grown(before.free_quota, sample.free_quota),
-        }
-        for key, seen in history.sightings.items():
-            if is_tight.get(key.partition(" ")[0]) and 0 <= sample.time - seen.last < SETTLING_SECONDS:
-                yield key, seen
+    """The recent warnings about room, if there is hardly more room now than at their time."""
+    for key, seen in history.sightings.items():
+        room = _room(key.partition(" ")[0], sample)
+        has_grown = any(free > _MORE_ROOM * seen.free_bytes.get(place, 0) for place, free in room.items())
+        if seen.free_bytes and not has_grown and 0 <= sample.time - seen.last < SETTLING_SECONDS:
+            yield key, seen
 
 
-def _has_grown(before: Mapping[str, int], now: Mapping[str, int]) -> bool:
-    return any(free > _MORE_ROOM * before.get(place, 0) for place, free in now.items())
+def _room(code: str, sample: Sample) -> Mapping[str, int]:
+    return {disk.DISK_LOW.code: sample.free_bytes, quota.QUOTA_FORECAST.code: sample.free_quota}.get(code, {})

@@ -233,6 +233,8 @@ def with_stalls(diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailm
         # A member that stands still now and then has looked unreachable to some hosts.
         are_all_up = ailment.course is Course.OBSERVED and len(members) >= len(rows)
         explained = (*_UNEXPLAINED, *(_OF_THE_NETWORK if are_all_up and ailment.cause is Cause.PROCESS else ()))
+        if are_all_up and ailment.member is not None and diagnosis.severity is not Severity.ERROR:
+            explained += (stalls.unstable.cause,)  # a slow member has answered too late for one host
         finding, home = stalls.finding_of(ailment), homes.get(ailment.member.id) if ailment.member else None
         row = rows[home or views[-1][1]]
         row = replace(row, findings=(*row.findings, finding), severity=max(row.severity, finding.severity))

@@ -38,11 +38,12 @@ _PROC = Path("/proc")
 
 
 class IllCluster:
-    """`writes` counts the attempts of each member's client."""
+    """`writes` counts the attempts of each member's client. `write_seconds` has the times of all."""
 
     def __init__(self, hosts: Hosts) -> None:
         self.hosts = hosts
         self.writes = Counter[str]()
+        self.write_seconds: list[float] = []
         self._delays: dict[str, float] = {}
 
     def pid(self, name: str) -> int:
@@ -117,7 +118,8 @@ class IllCluster:
 
     @contextmanager
     def large_lists(self, name: str) -> Iterator[None]:
-        plane, lists = self.hosts[name], list[int]()
+        """They come in volleys. On a busy machine, single clients are so slow that etcd has no trouble with them."""
+        plane = self.hosts[name]
         with plane.client() as client:
             for number in range(100):
                 client.kv.put(b"%s%d" % (LARGE_PREFIX, number), os.urandom(400_000))
@@ -129,8 +131,17 @@ class IllCluster:
             f"--key={files.key}",
         ]
         command = [plane.peer.etcdctl, *login, "--command-timeout=60s", "get", "--prefix", LARGE_PREFIX]
-        with repeating(lambda _: lists.append(subprocess.call(command, stdout=subprocess.DEVNULL)), threads=6):
-            plane.wait_for(lambda: len(lists) >= 24, "the lists do not end")
+
+        def volley(_: threading.Event) -> None:
+            for reader in [subprocess.Popen(command, stdout=subprocess.DEVNULL) for _ in range(8)]:
+                reader.wait()
+
+        def slow_lists() -> int:
+            lines = (plane.root / "etcd.log").read_text().splitlines()
+            return sum("took too long" in line and "range_response_count:100 " in line for line in lines)
+
+        with repeating(volley):
+            plane.wait_for(lambda: slow_lists() >= 12, "the lists do not slow etcd")
             yield
 
     @contextmanager
@@ -140,8 +151,10 @@ class IllCluster:
         yield
 
     def write(self, name: str, client: Client, is_over: threading.Event) -> None:
+        begun = time.monotonic()
         with contextlib.suppress(BackstayError):
             client.kv.put(b"/registry/leases/" + name.encode(), b"1")
+        self.write_seconds.append(time.monotonic() - begun)
         self.writes[name] += 1
         is_over.wait(0.2)
 
@@ -210,7 +223,7 @@ def ill_cluster(place: Path, peer: Peer) -> Iterator[IllCluster]:
 
 
 @contextmanager
-def repeating(step: Callable[[threading.Event], None], threads: int = 1) -> Iterator[None]:
+def repeating(step: Callable[[threading.Event], None]) -> Iterator[None]:
     """Call `step` again and again in the background. It gets the event that ends the block."""
     is_over = threading.Event()
 
@@ -218,12 +231,10 @@ def repeating(step: Callable[[threading.Event], None], threads: int = 1) -> Iter
         while not is_over.is_set():
             step(is_over)
 
-    workers = [threading.Thread(target=repeat, daemon=True) for _ in range(threads)]
-    for worker in workers:
-        worker.start()
+    worker = threading.Thread(target=repeat, daemon=True)
+    worker.start()
     try:
         yield
     finally:
         is_over.set()
-        for worker in workers:
-            worker.join()
+        worker.join()

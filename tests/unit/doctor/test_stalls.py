@@ -26,7 +26,7 @@ from backstay.host.discovery.command_lines import arguments_of
 from backstay.remote.diagnosis import ClusterDiagnosis, HostDiagnosis, with_stalls
 from tests.support.incidents.doctor_triggers import TRIGGERS
 from tests.support.incidents.vital_signs import MONTH, RECORDED, TIME, gained, lives, logged, recorded, watched
-from tests.unit.doctor.healthy import facts
+from tests.unit.doctor.healthy import facts, health, live, member, peer
 
 SYNC = '{"level":"warn","msg":"slow fdatasync","took":"1.502554019s","expected-duration":"1s"}'
 OLD_SYNC = "W | wal: sync duration of 1.502917255s, expected less than 1s"
@@ -206,6 +206,29 @@ def test_with_several_hosts_only_the_row_of_the_ill_member_has_a_cause() -> None
     said = with_stalls(ClusterDiagnosis(hosts=tuple(rows), **sound), lambda row, ailment: row.host)
     assert [row.cause for row in said.hosts] == ["none", "slow-disk", "none"]
     assert (said.cause, said.severity, said.next_command) == ("slow-disk", Severity.WARNING, "cp2")
+
+
+@pytest.mark.parametrize(("severity", "cause"), [(Severity.WARNING, "slow-disk"), (Severity.ERROR, "unknown")])
+def test_a_slow_disk_explains_why_one_host_has_missed_a_member_but_no_error(severity: Severity, cause: str) -> None:
+    members = watched(Counters(syncs=21, syncs_over_250ms=21))
+    row = HostDiagnosis(host="cp3", vitals=members, cause="unknown", sentence="", severity=severity)
+    missed = ClusterDiagnosis(hosts=(row,), cause="unknown", sentence="", severity=severity)
+    assert with_stalls(missed, lambda row, ailment: "").cause == cause
+
+
+@pytest.mark.parametrize(("answering", "cause"), [(3, "slow-disk"), (2, "unknown")])
+def test_on_one_host_a_slow_disk_explains_a_missed_read_only_if_all_members_are_up(answering: int, cause: str) -> None:
+    urls = {number: f"https://10.0.0.{number}:2380" for number in (3, 4)}
+    listed = (member(2), *(member(number, name=f"cp{number}", peer=url) for number, url in urls.items()))
+    peers = tuple(peer(f"cp{one}", url, listens=True, serves=one == 4, ids=(2, 3, 4)) for one, url in urls.items())
+    vitals = watched(Counters(syncs=21, syncs_over_250ms=21))[:answering]
+    assert diagnose_with(checks.ALL, facts(live=live([health()], listed), peers=peers, vitals=vitals)).cause == cause
+
+
+def test_the_slow_requests_of_etcd_3_4_are_one_complaint_that_says_something() -> None:
+    put = 'W | etcdserver: request "put:<key:>" with result "size:5" took too long (300ms) to execute'
+    lines = [f"{datetime.fromtimestamp(TIME - 9):%Y-%m-%d %H:%M:%S.%f} {line}" for line in (put, OLD_LIST)]
+    assert read_events(lines, TIME - 100, TIME).complaint == (2, TIME - 9, "took too long")
 
 
 def test_the_local_times_of_etcd_3_4_are_read() -> None:

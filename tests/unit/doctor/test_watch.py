@@ -77,6 +77,11 @@ def test_a_disk_at_the_limit_gets_one_alert_which_ends_as_soon_as_there_is_room(
     assert list(alerts(lambda at: with_free(50 if at >= 100 else 9.9 + at % 10 / 25), range(0, 200, 5))) == [0, 100]
 
 
+@pytest.mark.parametrize("free", [(50, 5, 50), (50, 9.9, 10.4, 10.8, 11.2)], ids=["at once", "in small steps"])
+def test_an_alert_about_room_ends_however_soon_and_slowly_room_is_made(free: tuple[float, ...]) -> None:
+    assert list(alerts(lambda at: with_free(free[at]), range(len(free)))) == [1, len(free) - 1]
+
+
 def test_the_sandbox_of_the_unit_is_no_read_only_disk() -> None:
     assert alerts(lambda at: TRIGGERS["disk-read-only"](), range(0, 60, 5)) == {}
 

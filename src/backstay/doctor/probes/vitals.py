@@ -129,10 +129,10 @@ def _targets(facts: Facts) -> Iterator[_Target]:
         advertised = own_urls_first(member.client_urls, member.peer_urls)[:1] if not is_asked_here else ()
         urls = [*advertised, str(health.endpoint)] if len(listed) > 1 else [str(health.endpoint), *advertised]
         endpoints = tuple(dict.fromkeys(map(Endpoint.parse, urls)))
-        yield _Target(vitals, replace(options, endpoints=endpoints), _metrics_apart(facts) if vitals.is_local else None)
+        yield _Target(vitals, replace(options, endpoints=endpoints), _http_endpoint(facts) if vitals.is_local else None)
 
 
-def _metrics_apart(facts: Facts) -> Endpoint | None:
+def _http_endpoint(facts: Facts) -> Endpoint | None:
     """With --listen-client-http-urls, as under k3s, the client address serves only gRPC."""
     urls = urls_of(facts.flags, "listen-client-http-urls")
     return Endpoint.parse(urls[0].replace("//0.0.0.0", "//127.0.0.1")) if urls else None

@@ -21,6 +21,7 @@ from backstay.text.values import size_text
 
 REPEATS = 3
 STALL_SECONDS = 1.0
+"""etcd warns of a sync that takes so long. Shorter delays count only together with the proof of their cause."""
 
 _JUST_NOW_SECONDS = 120
 _SHORT_PERIOD_SECONDS = 600

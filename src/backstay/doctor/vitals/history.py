@@ -48,10 +48,11 @@ class Sample:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sighting:
-    """When a trouble was seen first, and last."""
+    """When a trouble was seen first, and last. If it is about room, `free_bytes` says how much each place had then."""
 
     first: float
     last: float
+    free_bytes: Mapping[str, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -180,5 +180,8 @@ def _commonest_complaint(lines: Sequence[_Line]) -> Complaint | None:
     times = defaultdict(list)
     for time, text in lines:
         if (found := _COMPLAINT.search(text)) and found[1] != "request stats":  # these words would say nothing
-            times[(found[1] or found[2]).strip()].append(time)
+            is_slow = (
+                not found[1] and "took too long (" in text
+            )  # etcd 3.4 puts the request in the middle of these words
+            times["took too long" if is_slow else (found[1] or found[2]).strip()].append(time)
     return max((Complaint(len(when), when[-1], words) for words, when in times.items()), default=None)
