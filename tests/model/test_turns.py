@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import random
+import shlex
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -112,10 +113,12 @@ def test_each_night_has_one_backup_and_one_drill_although_a_host_dies(nightly: H
             nightly.alive.remove("cp1")
         nightly.slot(nightly.next_night())
         assert len(nightly.saved) == len(nightly.drilled) == night + 1
-    assert "cp1 has not run since" in nightly.alerts[0]["text"]
+    evidence, _, remedy = nightly.alerts[0]["text"].partition("Next:")
+    assert "cp1 has not run since" in evidence
     assert nightly.subjects() == ["A host that backs up etcd has fallen silent"]
-    for copy in ("near", "far"):
-        nightly.run("cp2", "revoke", copy, "cp1", "--root-key", f"recovery-{copy}.txt")
+    for command in remedy.split("`")[1].split(" && "):
+        nightly.run("cp2", *shlex.split(command.removeprefix("sudo "))[1:])
+        assert nightly.status == 0, nightly.err
     nightly.slot(nightly.next_night())
     assert nightly.subjects() == ["No host that backs up etcd is silent any more"]
 

@@ -221,10 +221,10 @@ class Alerts:
             healthchecks = [receiver for receiver in self._receivers if receiver.service is Service.HEALTHCHECKS]
             self._send_good_news(f"A backup of {self._cluster} was made", "", healthchecks)
 
-    def tell_silent_hosts(self, silent: Sequence[Heartbeat] | None, *, has_turn: bool) -> None:
+    def tell_silent_hosts(self, silent: Sequence[Heartbeat] | None, shared: Sequence[str], *, has_turn: bool) -> None:
         """Tell that hosts have fallen silent. All others notice that at once, so it is left to the one that has the turn."""
         is_news = silent is not None and (has_turn or not silent)
-        self.tell(HOSTS, troubles.of_silent_hosts(silent or ()) if is_news else None)
+        self.tell(HOSTS, troubles.of_silent_hosts(silent or (), shared) if is_news else None)
 
     def tell_stalled_archive(self, look: Callable[[], Trouble]) -> None:
         """Tell whether the archives have stopped. `look` may ask the storages, so most runs do not call it."""

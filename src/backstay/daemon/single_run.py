@@ -289,7 +289,8 @@ class SingleRun:
         turns.read(copy.name for copy in report.outcomes if copy.failure is None)
         self._alerts.sent_elsewhere = turns.alerts_of_others(self._clock.now())
         self._alerts.tell_backups(report, _missed_since(self._promise, before, report.started))
-        self._alerts.tell_silent_hosts(turns.silent_hosts(self._clock.now()), has_turn=report.has_saved)
+        shared = [name for name in self._cluster.places if turns.is_shared(name)]
+        self._alerts.tell_silent_hosts(turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
         sent = self._put_heartbeats(turns, report, None)
         report, memory = self._maintain_own(wiring, report, memory)
         self._alerts.tell_results(report, self._promise)

@@ -311,6 +311,11 @@ def arguments(values: Iterable[Word]) -> Command:
     return fragment(" ".join(["{}"] * len(values)), *values)
 
 
+def in_a_row(commands: Sequence[Command]) -> Command:
+    """One line that runs each command if the one before it has succeeded."""
+    return fragment(" && ".join(["{}"] * len(commands)), *commands)
+
+
 def on_host(host: Word, line: Command) -> Command:
     """`line` to run on another host with ssh."""
     return _command([_Remote(_text(host), line.parts)], frozenset(), line.note, current_shell())

@@ -46,10 +46,7 @@ _RUN_OR_RETIRE = (
     "run `backstay run --now --cluster NAME` on the host that makes the backups. If the cluster no longer exists, or has "
     "another name or repository, end its promise with `backstay retention retire REPO --cluster NAME`"
 )
-REVOKE_SILENT = (
-    "check that host and its timer; if it is gone for good, run `backstay revoke REPO {} --root-key KIT` for each "
-    "repository"
-)
+REVOKE_SILENT = "check that host and its timer; if it is gone for good, run `{}`"
 
 RPO_BREACHED = declare(
     "rpo-breached",
@@ -182,7 +179,7 @@ HOST_SILENT = declare(
     "host-silent",
     Severity.WARNING,
     "A host that took turns with this one no longer runs backstay. The other hosts make its backups.",
-    REVOKE_SILENT.format("HOST"),
+    REVOKE_SILENT.format("backstay revoke REPO HOST --root-key KIT") + " for each repository",
 )
 TROUBLE_OPEN = declare(
     "trouble-open",

@@ -6,7 +6,7 @@ that the run has no news.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
@@ -46,7 +46,7 @@ from backstay.backups.retention.object_lock import NOT_LOCKED
 from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import advice
+from backstay.errors.suggest import OWN, advice, in_a_row, suggest
 from backstay.history.events import find_events
 from backstay.repository.notes.turns import Heartbeat
 from backstay.repository.record.entries import STALE
@@ -207,12 +207,14 @@ def of_interruption(copies: Iterable[str]) -> Trouble:
     return Trouble.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
 
 
-def of_silent_hosts(heartbeats: Iterable[Heartbeat]) -> Trouble:
-    """The trouble with the hosts that have sent no heartbeat after these."""
+def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]) -> Trouble:
+    """The trouble with the hosts that have sent no heartbeat to these `repositories` after these."""
 
     def problem(last: Heartbeat) -> Problem:
         evidence = f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC"
-        return Problem(code=HOST_SILENT.code, evidence=evidence, remedy=advice(REVOKE_SILENT, last.host))
+        revoke = "backstay revoke {} {} --root-key {}"
+        line = in_a_row([suggest(OWN, revoke, name, last.host, f"recovery-{name}.txt") for name in repositories])
+        return Problem(code=HOST_SILENT.code, evidence=evidence, remedy=advice(REVOKE_SILENT, line))
 
     return Trouble.of(map(problem, heartbeats))
 

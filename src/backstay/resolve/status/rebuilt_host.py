@@ -11,7 +11,7 @@ from backstay.backups.agent.problems import Problem
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import in_a_row
 from backstay.resolve.repositories import Access
 
 _JOURNALS = "var/lib/backstay/recover"
@@ -35,8 +35,7 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
     *admit, deploy = setup_commands(cluster, access)
     lacking, commands = ("timer", [deploy]) if has_keys else ("signing key", [*admit, deploy])
     evidence = f"this machine was rebuilt on {rebuilt:%Y-%m-%d}, and makes no backups, because it has no {lacking}"
-    line = fragment(" && ".join(["{}"] * len(commands)), *commands)
-    remedy = ". Then ".join(filter(None, (mount_first(cluster), f"run `{line}`")))
+    remedy = ". Then ".join(filter(None, (mount_first(cluster), f"run `{in_a_row(commands)}`")))
     return [Problem(code=errors.RECOVERY_UNFINISHED.code, evidence=evidence, remedy=remedy)]
 
 
