@@ -58,8 +58,8 @@ def rotate_backup_keys(life: Installation) -> None:
     user, new = life.user, f"{SAFE}/successor.key"
     recipient = life.site.create_key("successor.key")
     machine = life.chance.choice(life.cluster.members)
-    for kit in sorted(life.site.safe.glob("recovery-*.txt")):
-        repository, root_key = kit.stem.removeprefix("recovery-"), f"--root-key {SAFE}/{kit.name}"
+    for repository, kit in user.kits().items():
+        root_key = f"--root-key {kit}"
         user.type(f"sudo backstay recipient add {repository} successor {recipient} {root_key} --identity {KEY}")
         user.type(f"sudo backstay recipient remove {repository} operator {root_key} --remove-slots")
         user.type(f"sudo backstay recipient rotate {repository} {root_key} --writer-key", machine)
@@ -87,16 +87,17 @@ def renew_certificates(life: Installation) -> None:
 
 
 def replace_node(life: Installation) -> None:
-    """A new machine joins with kubeadm, an old one leaves, and the user deploys again."""
+    """A new machine joins with kubeadm, an old one leaves, and the user deploys again and revokes the old key."""
     cluster = life.cluster
     old = life.chance.choice(cluster.members[1:])
-    life.user.type("sudo backstay deploy systemd --remove", old)
     cluster.remove(old)
     life.site.destroy(old)
     cluster.join(life.new_machine())
     if cluster.api_machine:
         cluster.reinstall_api_servers()
     life.deploy()
+    for repository, kit in life.user.kits().items():
+        life.user.type(f"sudo backstay revoke {repository} {old.name} --root-key {kit}")
 
 
 def defragment(life: Installation) -> None:
@@ -212,6 +213,8 @@ def lost_member(life: Installation) -> Iterator[None]:
     user.gone = []
     if cluster.api_machine:
         cluster.reinstall_api_servers()
+    user.sleep()
+    user.sleep()  # now the others miss its backups too
 
 
 ORDINARY: dict[str, Callable[[Installation], None]] = {

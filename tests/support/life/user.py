@@ -6,6 +6,7 @@ bucket and of etcd at hand when the manual asks for them.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 import time
@@ -13,6 +14,8 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 from tests.support.commands.typed_commands import without_note
 from tests.support.incidents.followed_advice import changes_something
 from tests.support.life.cluster import ENCRYPTION, PASSWORD, Cluster
@@ -24,7 +27,7 @@ VARIABLES = "/etc/backstay/backstay-etcd.env"
 KEY = f"{SAFE}/operator.key"
 MOST_COMMANDS = 3
 WARNINGS = 3
-_ARCHIVE_SECONDS = 60
+_BATCH_SECONDS, _ARCHIVE_SECONDS = 12, 60
 _SKIPPED = "--skip clock,releases"
 """Only backstay has the clock of the site."""
 _COMMAND = re.compile(
@@ -108,8 +111,13 @@ class User:
                 options[option] = f"{option} {SAFE}/{option[2:]}"
         return options
 
+    def kits(self) -> dict[str, str]:
+        """The recovery kit of each repository."""
+        files = sorted(self._site.safe.glob("recovery-*.txt"))
+        return {file.stem.removeprefix("recovery-"): f"{SAFE}/{file.name}" for file in files}
+
     def root_keys(self, option: str = "--root-key") -> str:
-        return " ".join(f"{option} {SAFE}/{kit.name}" for kit in sorted(self._site.safe.glob("recovery-*.txt")))
+        return " ".join(f"{option} {kit}" for kit in self.kits().values())
 
     def move_keys_away(self, machine: Machine | None = None) -> None:
         move = "find /etc/backstay -name '*.key' -o -name 'recovery-*.txt' | sudo xargs -r mv -t"
@@ -183,6 +191,8 @@ class User:
         """The timers fire after each of these pauses."""
         for pause in minutes:
             self._site.wait(timedelta(minutes=pause))
+            if self._cluster.setup.has_archive:
+                self._await_archive()
             self._site.tell("The timers fire")
             earlier = len(self._site.alerts)
             for machine in self._cluster.members:
@@ -190,6 +200,17 @@ class User:
                 self._site.systemd[machine.name].fire_timers()
             for alert in self._site.alerts[earlier:]:
                 self._site.note(f"ALERT {alert['state']}: {alert['text']}")
+
+    def _await_archive(self) -> None:
+        """After a jump of the clock, an archive looks stalled until its next batch. In an accident, none may come."""
+        jumped, mounts = time.time(), self._cluster.members[0].path("/mnt")
+
+        def has_batch() -> bool:
+            with contextlib.suppress(FileNotFoundError):
+                return any(folder.stat().st_mtime > jumped for folder in mounts.glob("**/backups/runs/*/log/*/*/*"))
+            return False
+
+        wait_until(has_batch, SystemClock(), timeout=_BATCH_SECONDS, interval=0.3)
 
     def sleep(self) -> None:
         """Let a night pass. Of several hosts, another one makes the backup if the first has not."""
