@@ -133,7 +133,7 @@ def cut_off_member(life: Installation) -> Iterator[None]:
     life.site.tell(f"{victim.name} is cut off")
     victim.do("; ".join(f"ip route add blackhole {address}" for address in others))
     life.let_client_write()
-    life.user.let_timers_fire(6, 16, 16)
+    life.user.let_timers_fire(6, 16)
     life.user.sleep()
     yield
     victim.do("; ".join(f"ip route delete blackhole {address}" for address in others))
@@ -192,7 +192,7 @@ def destroyed_database(life: Installation) -> Iterator[None]:
         life.site.tell(f"The database of {victim.name} is destroyed")
         victim.do(f"dd if=/dev/zero of={DATA}/member/snap/db bs=4096 count=16 conv=notrunc status=none")
         victim.write(f"{MANIFESTS}/etcd.yaml", manifest, 0o600)
-    life.user.let_timers_fire(6, 16, 16)
+    life.user.let_timers_fire(6, 16)
     yield
 
 
@@ -203,9 +203,12 @@ def lost_member(life: Installation) -> Iterator[None]:
     lost = life.chance.choice(cluster.members)
     life.site.tell(f"{lost.name} is lost")
     cluster.members.remove(lost)
+    lost.do(
+        "pkill --signal KILL --exact 'kubelet|etcd'"
+    )  # etcd has the real clock, and needs 40 s to miss a silent peer
     life.site.destroy(lost)
     life.let_client_write()
-    user.let_timers_fire(6, 16, 16)
+    user.let_timers_fire(6, 16)
     yield
     user.gone = [lost.name]
     cluster.members.append(life.new_machine())
