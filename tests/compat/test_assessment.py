@@ -311,6 +311,17 @@ def test_a_large_mounted_directory_is_named_until_a_person_decides(host: Assesse
     assert (host.warnings(), "/srv/cache/1" in stored_paths(host)) == ({}, False)
 
 
+def test_a_file_that_another_pod_mounts_does_not_decide_about_a_large_directory(host: AssessedHost) -> None:
+    host.plane.kubelet.pause()
+    for number in range(201):
+        write_file(host, f"/srv/balancer/{number}")
+    host.plane.write_manifest("haproxy", ["haproxy"], mounts={"/settings": "/srv/balancer"})
+    host.plane.write_manifest("keepalived", ["keepalived"], mounts={"/settings": "/srv/balancer/0"})
+    assert host.run("run", "--now") == 3, host.out
+    assert host.answers("complete") == ["no", "no"]
+    assert host.warnings()["companion-left-out"]["subject"] == "/srv/balancer"
+
+
 def test_recover_finds_keys_that_were_stored_by_path(host: AssessedHost) -> None:
     fill(host.plane, 5)
     host.edit('"kubeadm"', '"/etc/kubernetes"')

@@ -90,6 +90,7 @@ class _Finder:
         self._found = found
         self._problems: list[Finding] = []
         self._too_large: list[Place] = []
+        self._chosen: list[str] = []
 
     @property
     def findings(self) -> list[Finding]:
@@ -97,7 +98,7 @@ class _Finder:
         left = (
             place
             for place in self._too_large
-            if not any(Path(path).is_relative_to(place.pattern) for path in self.kinds)
+            if not any(Path(path).is_relative_to(place.pattern) for path in self._chosen)
         )
         return [*self._problems, *map(_of_too_large, left)]
 
@@ -150,6 +151,7 @@ class _Finder:
             )
         for path in self._below(word) if host.is_dir() and not host.is_symlink() else [word]:
             self.kinds.setdefault(path, OTHER)
+            self._chosen.append(path)
 
     def _matches(self, pattern: str) -> Iterator[str]:
         """The paths on the host that match `pattern`, in order."""
