@@ -325,6 +325,17 @@ def test_a_drill_without_an_identity_says_nothing_about_the_backup(cli: Reposito
     assert not (cli.place / "facts").exists()
 
 
+def test_a_drill_takes_no_older_backup_for_the_newest_if_a_manifest_is_damaged(cli: RepositoryCli) -> None:
+    cli.found()
+    first = cli.back_up(small_history())
+    (cli.place / "manifests" / first["lineage"] / f"{2:016d}").write_text("damaged\n")
+    drill = ("drill", cli.place, "-i", cli.key, "--state-dir", cli.directory / "other-host")
+    assert cli.run(*drill) == 4
+    assert "object-damaged" in cli.err
+    assert cli.run(*drill, "--at", first["id"]) == 3
+    assert "was restored and verified, but no etcd was started" in " ".join(cli.out.split())
+
+
 def test_a_file_for_a_repository_and_a_repository_for_a_file_lead_to_the_right_command(cli: RepositoryCli) -> None:
     cli.found()
     snapshot = small_history().file(cli.directory / "backup.db")
