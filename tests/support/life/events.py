@@ -203,9 +203,7 @@ def lost_member(life: Installation) -> Iterator[None]:
     lost = life.chance.choice(cluster.members)
     life.site.tell(f"{lost.name} is lost")
     cluster.members.remove(lost)
-    lost.do(
-        "pkill --signal KILL --exact 'kubelet|etcd'"
-    )  # etcd has the real clock, and needs 40 s to miss a silent peer
+    cluster.stop(lost, "etcd")  # the others have the real clock, and would need 40 s to miss a silent peer
     life.site.destroy(lost)
     life.let_client_write()
     user.let_timers_fire(6, 16)
