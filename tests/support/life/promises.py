@@ -71,7 +71,7 @@ def _play(life: Installation, event: str) -> None:
             life.accept_keys_elsewhere()
             earlier = len(life.site.alerts) if life.user.keeps_keys_elsewhere else earlier
         life.user.sleep()
-        require(life.user.find_alarm() is None, f"ordinary life is not silent: an alarm after {event}")
+        require(not life.user.find_alarms(), f"ordinary life is not silent: an alarm after {event}")
         require(not _has_alerted(life, earlier), f"ordinary life is not silent: an alert after {event}")
     elif event == "lost-machine" and life.setup.hosts == 1:
         _lose_everything(life)
@@ -93,7 +93,7 @@ def _end_alarm(life: Installation, event: str) -> None:
     life.require_objects()
     life.let_client_write()
     life.user.sleep()
-    require(life.user.find_alarm() is None, f"the alarm after {event} has no end")
+    require(not life.user.find_alarms(), f"the alarm after {event} has no end")
 
 
 def _lose_everything(life: Installation) -> None:

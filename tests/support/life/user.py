@@ -10,7 +10,6 @@ import contextlib
 import json
 import re
 import time
-from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
@@ -138,14 +137,14 @@ class User:
         require(screen.status == 0, "status is not OK")
         return json.loads(screen.text)[0]
 
-    def find_alarm(self) -> tuple[Machine, Screen] | None:
-        """The first screen of `doctor` or `status` that does not end with 0. A broken etcd comes before the backups."""
+    def find_alarms(self) -> list[tuple[Machine, Screen]]:
+        """The screens of `status` and `doctor` that do not end with 0. A broken etcd comes before the backups."""
         first, is_alone = self._cluster.members[0], len(self._cluster.members) == 1
         statuses = [(machine, self._look_at_status(machine)) for machine in self._cluster.members]
         doctor = "sudo backstay doctor" if is_alone else f"backstay doctor --hosts {self.hosts}"
         diagnosis = first, self.attempt(f"{doctor} {_SKIPPED}", first)
         screens = [*statuses, diagnosis] if diagnosis[1].status in (0, WARNINGS) else [diagnosis]
-        return next(((machine, screen) for machine, screen in screens if screen.status), None)
+        return [(machine, screen) for machine, screen in screens if screen.status]
 
     def _look_at_status(self, machine: Machine) -> Screen:
         """An archive needs some real seconds after its start, and after a jump of the clock."""
@@ -157,24 +156,15 @@ class User:
         return screen
 
     def paste_advice(self) -> None:
-        """Paste the first command of each alarm that changes something, until the alarm ends, or repeats its command."""
-        pasted: list[tuple[str, str]] = []
-        while (alarm := self.find_alarm()) is not None:
-            machine, screen = alarm
-            line = next(self._advice(machine, screen), None)
-            if line is None or (machine.name, line) in pasted:
+        """Paste the first advice of the alarms that changes something, until they have none, or repeat it."""
+        pasted: list[tuple[Machine, str]] = []
+        while advice := [(machine, line) for machine, screen in self.find_alarms() for line in _advice_in(screen)]:
+            if advice[0] in pasted:
                 return
-            pasted.append((machine.name, line))
+            machine, line = advice[0]
+            pasted.append((machine, line))
             require(len(pasted) <= MOST_COMMANDS, f"an alarm needs more than {MOST_COMMANDS} commands")
             self.paste(line, machine)
-
-    def _advice(self, machine: Machine, screen: Screen) -> Iterator[str]:
-        """The commands and settings of a screen. If all its commands only read, they are typed, and their advice follows."""
-        yield from _SETTING.findall(screen.text)
-        yield from filter(changes_something, commands_in(screen))
-        for line in commands_in(screen):
-            if "backstay status" in line:
-                yield from filter(changes_something, commands_in(self.attempt(line, machine)))
 
     def paste(self, line: str, machine: Machine) -> Screen:
         if _SETTING.fullmatch(line):
@@ -220,8 +210,9 @@ class User:
         self.let_timers_fire(0)
 
 
-def commands_in(screen: Screen) -> list[str]:
-    """The command that `doctor` calls NEXT is the first."""
+def _advice_in(screen: Screen) -> list[str]:
+    """The settings of a screen, and its commands that change something. The one that `doctor` calls NEXT is the first."""
     next_step = "".join(re.findall(r"^NEXT:.*\n", screen.text, re.MULTILINE))
     lines = (without_note(line).strip() for line in _COMMAND.findall(next_step + screen.text))
-    return [line for line in lines if not _NO_ADVICE.search(line)]
+    commands = (line for line in lines if changes_something(line) and not _NO_ADVICE.search(line))
+    return [*_SETTING.findall(screen.text), *commands]
