@@ -160,6 +160,7 @@ def test_under_sudo_a_variable_becomes_an_option(host: Host, capsys: pytest.Capt
 
 def test_the_commands_of_an_alert_work_in_another_directory(host: Host) -> None:
     got: list[dict[str, str]] = []
+    host.environment["BACKSTAY_STATE_DIR"] = host.options[3]
     with web_hook(got) as hook:
         with Etcd() as etcd:
             words = ("config", "init", "--to", "backups", "--endpoints", etcd.endpoint, "--alert", hook)
