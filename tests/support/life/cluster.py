@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 import ssl
 import string
 from collections.abc import Sequence
@@ -27,6 +28,7 @@ _ETCDCTL = (
     f"/opt/etcd/etcdctl --endpoints https://127.0.0.1:2379 --cacert {PKI}/etcd/ca.crt "
     f"--cert {PKI}/etcd/healthcheck-client.crt --key {PKI}/etcd/healthcheck-client.key"
 )
+_METRICS = "bash -c 'exec 3<>/dev/tcp/127.0.0.1/2381; printf \"GET /metrics HTTP/1.0\\r\\n\\r\\n\" >&3; cat <&3'"
 _ETCD_CLIENTS = {"etcd/healthcheck-client": "kube-etcd-healthcheck-client", "apiserver-etcd-client": "kube-apiserver"}
 
 
@@ -80,6 +82,15 @@ class Cluster:
     def await_etcd(self) -> None:
         for machine in self.members:
             eventually(lambda on=machine: _etcdctl(on, "endpoint health").status == 0, f"{machine.name} has no etcd")
+
+    def await_disconnect(self) -> None:
+        """Wait until the two remaining members are connected only to each other. They have the real clock."""
+
+        def peers_of(machine: Machine) -> int:
+            metrics = machine.do(_METRICS)
+            return len(re.findall(r"^etcd_network_active_peers\S+ 1$", metrics, re.MULTILINE))
+
+        eventually(lambda: sum(map(peers_of, self.members)) == 2, "etcd does not miss the lost member")
 
     def await_api_servers(self) -> None:
         for server in self.api_servers():

@@ -203,8 +203,9 @@ def lost_member(life: Installation) -> Iterator[None]:
     lost = life.chance.choice(cluster.members)
     life.site.tell(f"{lost.name} is lost")
     cluster.members.remove(lost)
-    cluster.stop(lost, "etcd")  # the others have the real clock, and would need 40 s to miss a silent peer
+    cluster.stop(lost, "etcd")  # the others miss a silent peer much later
     life.site.destroy(lost)
+    cluster.await_disconnect()
     life.let_client_write()
     user.let_timers_fire(6, 16)
     yield
