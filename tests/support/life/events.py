@@ -209,10 +209,8 @@ def lost_member(life: Installation) -> Iterator[None]:
     life.let_client_write()
     user.let_timers_fire(6, 16)
     yield
-    user.gone = [lost.name]
     cluster.members.append(life.new_machine())
     user.type(f"backstay recover --hosts {user.hosts} {user.root_keys('--identity')}", with_credentials=True)
-    user.gone = []
     if cluster.api_machine:
         cluster.reinstall_api_servers()
     user.sleep()

@@ -153,10 +153,9 @@ class Installation:
         manifest = self.user.type(f"{unpack} -O {MANIFESTS[1:]}/etcd.yaml").text
         (first,) = (machine for machine in self.cluster.members if f"--name={machine.name}\n" in manifest)
         others = [machine for machine in self.cluster.members if machine is not first]
-        self.cluster.members[:], self.user.gone = [first], [machine.name for machine in others]
+        self.cluster.members[:] = [first]
         self.user.type(f"{unpack} -C /")
         self.user.type(f"sudo backstay recover --from {self.far} --identity {_PLAIN_KEY}", with_credentials=True)
-        self.user.gone = []
         for machine in others:
             self.cluster.join(machine)
         if others:

@@ -48,11 +48,10 @@ def require(condition: object, otherwise: str) -> None:
 
 
 class User:
-    """`gone` are the names of lost members. `credentials` are the variables for the bucket and for etcd."""
+    """`credentials` are the variables for the bucket and for etcd."""
 
     def __init__(self, cluster: Cluster, site: Site) -> None:
         self._cluster, self._site = cluster, site
-        self.gone: list[str] = []
         self.keeps_keys_elsewhere = False
         self.credentials = dict(site.bucket.environment) if cluster.setup.far == "bucket" else {}
         if cluster.setup.has_passwords:
@@ -88,7 +87,6 @@ class User:
             "--yes": "--yes",
             "--identity": f"--identity {KEY}",
             "--root-key": self.root_keys(),
-            "--gone": " ".join(f"--gone {name}" for name in self.gone),
             "--cluster-name": f"--cluster-name {machine.name}",
         }
         if self._cluster.setup.is_apart:
@@ -96,10 +94,15 @@ class User:
         while True:
             screen = self.attempt(line, machine, with_credentials=with_credentials)
             error = screen.text.rpartition("Error:")[2] if screen.status and "Error:" in screen.text else ""
+            gone = dict.fromkeys(name for name in re.findall(r"--gone (cp\d+)", error) if not self._is_member(name))
+            answers["--gone"] = " ".join(f"--gone {name}" for name in gone)
             answer = next((text for option, text in answers.items() if option in error and option not in line), "")
             if not answer:
                 return screen
             line = f"{line} {answer}"
+
+    def _is_member(self, name: str) -> bool:
+        return any(machine.name == name for machine in self._cluster.members)
 
     def _bring_api_files(self) -> dict[str, str]:
         """Copy what the API server's machine has into the safe. Returns the options that name the copies."""
