@@ -108,7 +108,7 @@ def test_a_deleted_namespace_comes_back_and_its_pods_run(host: Host, scenario: S
         assert all(name in lost.out for name in ("settings", "word", "web"))
         host.type(
             UNDELETE,
-            "backstay kube restore /backup/monday.db -n production --kubeconfig /etc/kubernetes/admin.conf --yes",
+            "backstay kube restore /backup/monday.db -n production --yes",
         )
     host.until_rolled_out()
     assert {key for key in scenario.lost if "/endpointslices/" not in key} == set(), "slices get new names"

@@ -26,7 +26,7 @@ VARIABLES = "/etc/backstay/backstay-etcd.env"
 KEY = f"{SAFE}/operator.key"
 MOST_COMMANDS = 3
 WARNINGS = 3
-_BATCH_SECONDS, _ARCHIVE_SECONDS = 12, 60
+_BATCH_SECONDS, _ARCHIVE_SECONDS = 15, 60
 _SKIPPED = "--skip clock,releases"
 """Only backstay has the clock of the site."""
 _COMMAND = re.compile(
@@ -195,8 +195,11 @@ class User:
                 self._site.note(f"ALERT {alert['state']}: {alert['text']}")
 
     def _await_archive(self) -> None:
-        """After a jump of the clock, an archive looks stalled until its next batch. In an accident, none may come."""
-        jumped, mounts = time.time(), self._cluster.members[0].path("/mnt")
+        """After a jump of the clock, an archive looks stalled until its next batch. In an accident, none may come.
+
+        The archive notes the time once a second, so a batch right after the jump may still end before it.
+        """
+        jumped, mounts = time.time() + 2, self._cluster.members[0].path("/mnt")
 
         def has_batch() -> bool:
             with contextlib.suppress(FileNotFoundError):
