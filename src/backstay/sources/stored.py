@@ -9,6 +9,7 @@ import itertools
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 
 from backstay.errors.findings import Finding
 from backstay.formats import hashkv, mvcc, schema
@@ -40,11 +41,11 @@ class StoredSource(Closing):
     def findings(self) -> tuple[Finding, ...]:
         return tuple(self._store.findings)
 
-    @property
+    @cached_property
     def revision(self) -> Revision:
         return self._store.revision
 
-    @property
+    @cached_property
     def compact_revision(self) -> Revision:
         return self._store.compact_revision
 
