@@ -64,6 +64,14 @@ class Drop(NamedTuple):
     after: Backup
     keys: int
 
+    def lowest_point(self, backups: Sequence[Backup]) -> Backup:
+        """The backup with the fewest keys since the drop; of equal ones, the newest.
+
+        A deletion can go on over several backups, and a restore can have undone it since.
+        """
+        since = [backup for backup in backups[backups.index(self.after) :] if backup.keys is not None]
+        return min(reversed(since), key=lambda backup: backup.keys or 0)
+
 
 def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Headline:
     """The verdict of `status` as a sentence about the `backups`, which must be sorted, the oldest first."""

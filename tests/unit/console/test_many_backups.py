@@ -15,7 +15,7 @@ from backstay.backups.agent.status import CopyStatus, judge
 from backstay.blobs.local import LocalStore
 from backstay.console import server
 from backstay.console.backup_list import Backup
-from backstay.console.backup_summary import verdict
+from backstay.console.backup_summary import largest_drop, verdict
 from backstay.console.pages.backups import contents
 from backstay.console.site import Dataset
 from backstay.policy.three_two_one import CopyStorage
@@ -56,6 +56,21 @@ def test_a_large_loss_of_keys_is_pointed_out(tmp_path: Path) -> None:
     assert values["drop"].keys == 407
     assert values["chosen"] == (found[-2].at, found[-1].at)
     assert re.fullmatch(r"\d+\.\d+%", values["picture"].drop)
+
+
+@pytest.mark.parametrize(
+    ("keys", "lowest"),
+    [
+        pytest.param((269, 230, 230), 2, id="nothing is back"),
+        pytest.param((269, 230, 220), 2, id="the deletion went on"),
+        pytest.param((269, 230, 245), 1, id="the objects are back, and their pods are not yet"),
+        pytest.param((269, 230, 270), 1, id="everything is back"),
+    ],
+)
+def test_a_drop_is_shown_at_its_lowest_point(keys: tuple[int, ...], lowest: int) -> None:
+    found = [replace(backup, keys=count) for backup, count in zip(backups(3), keys, strict=True)]
+    drop = largest_drop(found, NOW)
+    assert drop is not None and drop.lowest_point(found) == found[lowest]
 
 
 def test_a_backup_is_late_only_by_the_promise() -> None:

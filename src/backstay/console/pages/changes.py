@@ -259,8 +259,8 @@ def _moments(visit: Visit) -> tuple[Moment, Moment]:
         until: Backup = visit.moment.backup or backups[-1]
         if drop is None and until == backups[-1] and is_only_newest_readable(backups):
             raise RedirectRequired(visit.here(**{"from": until.at, "to": LIVE, "at": None, "rev": None}))
-        if drop is not None and until == backups[-1] and (until.keys or 0) > (drop.after.keys or 0) + drop.keys / 2:
-            until = drop.after  # most keys are back, so the newest backup would not show the deletion
+        if drop is not None and until == backups[-1]:
+            until = drop.lowest_point(backups)
         earlier = [backup for backup in backups if backup.time < until.time]
         begin = drop.before if drop is not None and drop.before.time < until.time else (earlier or backups)[-1]
         raise RedirectRequired(visit.here(**{"from": begin.at, "to": until.at, "at": None, "rev": None}))
