@@ -75,9 +75,10 @@ class Team:
     def is_edited(self, name: str) -> bool:
         return "edited" in self.read(name)["metadata"].get("labels", {})
 
-    def back_up(self) -> None:
-        keys = ("--with-companions", self.kubeconfig.with_name("encryption.json"))
-        assert self._run("backup", self._directory / "near", *keys, *self._connection) == 0, self.said
+    def back_up(self, *, has_key: bool = True) -> None:
+        keys = ["--with-companions", self.kubeconfig.with_name("encryption.json")] if has_key else []
+        status = self._run("backup", self._directory / "near", *keys, *self._connection)
+        assert status == (0 if has_key else 3), self.said
 
     def restore(self, *words: str, decrypts: bool = True) -> int:
         keys = ["--encryption-config", self.kubeconfig.with_name("encryption.json")] if decrypts else []
@@ -184,10 +185,18 @@ def test_an_object_that_the_last_good_backup_has_is_not_pruned_without_a_questio
 
 def test_a_secret_that_cannot_be_read_is_not_reported_as_overwritten(team: Team) -> None:
     team.create("secrets/login")
-    team.back_up()
+    team.back_up(has_key=False)
     team.edit("secrets/login")
     assert team.restore("--at", "latest", "--overwrite", "secret/login", decrypts=False) == 3, team.said
-    assert "--encryption-config" in team.said
+    assert "--encryption-config" in team.said and team.is_edited("secrets/login")
+
+
+def test_a_secret_is_overwritten_with_the_key_in_its_backup(team: Team) -> None:
+    team.create("secrets/login")
+    team.back_up()
+    team.edit("secrets/login")
+    assert team.restore("--at", "latest", "--overwrite", "secret/login", decrypts=False) == 0, team.said
+    assert not team.is_edited("secrets/login")
 
 
 def test_a_new_status_after_the_plan_does_not_stop_an_overwrite_but_an_edit_does(team: Team) -> None:
@@ -286,7 +295,7 @@ def test_a_copy_of_a_built_in_role_is_an_added_object(team: Team) -> None:
 
 def test_a_release_whose_records_cannot_be_read_is_not_called_new(team: Team) -> None:
     team.upgrade("good")
-    team.back_up()
+    team.back_up(has_key=False)
     team.upgrade("bad")
     assert team.restore("--at", "latest", "--overwrite", "cm", "--prune", decrypts=False) == 3
     assert "uninstall" not in team.said and "--encryption-config" in team.said
