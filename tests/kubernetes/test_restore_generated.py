@@ -208,7 +208,9 @@ def test_a_bad_change_is_undone_or_is_named(
         if "edit" in sorts:
             for victim in chance.sample(sorted(name for name, each in before.items() if is_editable(name, each)), 2):
                 cluster.change(victim, spoil)
-                overwritten.append(chance.choice([victim[0], f"{victim[0]}/{victim[2]}"]))
+                word = chance.choice([victim[0], f"{victim[0]}/{victim[2]}"])
+                # A name asks for the state before the object's last change, and Helm will change its own once more.
+                overwritten.append(victim[0] if victim[2] == "of-helm" and "helm" in sorts else word)
         if "addition" in sorts:
             add_object(cluster, (chance.choice(list(ADDED)), SHOP, "added"))
         if "deletion" in sorts:
