@@ -396,6 +396,8 @@ class Planner:
         if (deletion := pending_deletion(living)) is not None:
             step.held = str(deletion)
             report_if_stuck(step, self._living)
+        elif living is not None and self._is_definition_ending(identity):
+            step.action, step.why, step.fields = Verdict(Action.CREATE, "it will be deleted with its definition")
         step.was_missing = step.action is Action.CREATE
         if step.was_missing and (why := self._storage.why_without_data(step)):
             step.action, step.why, step.is_expected = Action.LEAVE, why, False
@@ -409,6 +411,10 @@ class Planner:
         elif step.action is Action.CREATE and identity.group_resource == "services" and not step.held:
             self._settle_addresses(step)
         step.is_expected = step.action is not Action.CONFLICT
+
+    def _is_definition_ending(self, identity: Identity) -> bool:
+        """Whether the object's CustomResourceDefinition is being deleted. Kubernetes marks its objects only a moment later."""
+        return not is_of_kubernetes(identity.group) and is_terminating(self._living.referred(definition_of(identity)))
 
     def _leave(self, step: Step, why: Left, *, may_overwrite: bool) -> None:
         """Plan an object that an export leaves out. Whether somebody else creates it is checked, here or after the writes."""
