@@ -1,5 +1,6 @@
 # A snapshot asks one member only: the survivor has every order.
-backstay snapshot save s.db --endpoints $E1 --skip-other-members
+# Status 3 is a warning: without a quorum, nobody can confirm that.
+backstay snapshot save s.db --endpoints $E1 --skip-other-members || [ $? = 3 ]
 # Stop all three, and keep what the survivor had.
 for n in 1 2 3; do mv etcd-$n/$M/etcd.yaml etcd-$n/; done
 sleep 4
