@@ -709,11 +709,13 @@ def test_a_child_that_the_garbage_collector_takes_after_the_plan_is_restored_or_
     assert ((server.find("secret", "order-password", "shop") or {})["data"] == PASSWORD["data"]) is (status == 0)
 
 
+@pytest.mark.parametrize("controller", [{}, owned_by(WEB)], ids=["without a controller", "with a controller"])
 def test_objects_count_as_deleted_as_soon_as_their_definition_is_being_deleted(
-    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
+    controller: Json, server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
 ) -> None:
+    order = {**ORDER, "metadata": ORDER["metadata"] | controller}
     ending = {"deletionTimestamp": "2026-12-24T18:30:00Z", "finalizers": ["customresourcecleanup.apiextensions.k8s.io"]}
-    put_all(etcd, SHOP, {**DEFINITION, "metadata": DEFINITION["metadata"] | ending}, ORDER, PASSWORD)
+    put_all(etcd, SHOP, {**DEFINITION, "metadata": DEFINITION["metadata"] | ending}, WEB, order, PASSWORD)
     deleted = []
 
     def finish_the_deletion(method: str, path: str, body: Any) -> None:
@@ -721,7 +723,7 @@ def test_objects_count_as_deleted_as_soon_as_their_definition_is_being_deleted(
             deleted.extend(etcd.etcdctl("del", key_of(each)) for each in (ORDER, PASSWORD, DEFINITION))
 
     server.refuse = finish_the_deletion
-    source = backup(tmp_path, ROOT, SHOP, DEFINITION, ORDER, PASSWORD)
+    source = backup(tmp_path, ROOT, SHOP, DEFINITION, WEB, order, PASSWORD)
     assert restore(server, source, f"crd/orders.{GROUP}", "-y") == 0
     assert deleted and server.find("secret", "order-password", "shop") is not None
 
