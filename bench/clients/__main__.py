@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.document import put_section
-from bench.surroundings import load, machine, newest_peer
+from bench.surroundings import load, newest_peer, setup
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 
@@ -48,7 +48,7 @@ def main(arguments: list[str]) -> int:
             EtcdProcess(peer, Path(place) / "data", extra_args=["--unsafe-no-fsync"]) as etcd,
         ):
             found[name] = measured(name, etcd)
-    text = f"{table(found)}\n\netcd {peer.version}; {machine()}; {load()}."
+    text = f"{table(found)}\n\nMeasured with {setup()}; {load()}."
     sys.stdout.write(f"{text}\n")
     if "--write" in arguments:
         put_section("clients", text, PAGE)

@@ -64,7 +64,7 @@ def main(arguments: list[str]) -> int:
             print(row if is_good else f"{row} MISSED", flush=True)
             rows.append(row)
     if chosen.write:
-        put_section("protocol.costs", "\n".join(rows), DOCUMENT)
+        put_section("protocol.costs", "\n".join([*rows, "", f"Measured with {surroundings.setup()}."]), DOCUMENT)
     return int(missed > 0)
 
 
