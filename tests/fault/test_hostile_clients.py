@@ -32,11 +32,13 @@ from tests.support.server.store_servers import Certificates, RecordingServer, an
 pytestmark = pytest.mark.usefixtures("each_transport")
 
 HEALTHY = b'{"health":"true","reason":""}'
+OWN_CONNECTION = [("grpc.use_local_subchannel_pool", 1)]
+"""Without this, grpcio may give a new channel the connection that the server has just closed on another one."""
 
 
 async def _is_well(served: RecordingServer) -> None:
     """Somebody else is served, over gRPC and over HTTP."""
-    async with grpc.aio.insecure_channel(served.address) as channel:
+    async with grpc.aio.insecure_channel(served.address, OWN_CONNECTION) as channel:
         assert (await call(channel, Op.STATUS)).endswith(b"3.7.3")
     assert (await _http(served, b"GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")).endswith(HEALTHY)
 
