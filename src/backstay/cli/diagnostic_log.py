@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import backstay
+from backstay.durable.state_directory import StateDirectory
 from backstay.telemetry.details import details_log
 
 if TYPE_CHECKING:
@@ -68,7 +69,7 @@ class DiagnosticLog:
             return
         from backstay.telemetry.log_handlers import BoundedFileHandler
 
-        directory = state_directory.absolute() / "log"
+        directory = StateDirectory(state_directory.absolute()).logs
         with contextlib.suppress(OSError):  # the command must also work without its log
             state_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             directory.mkdir(mode=0o700, exist_ok=True)

@@ -43,6 +43,7 @@ from backstay.backups.agent.status import RUN_KILLED, UNIT_FAILED
 from backstay.backups.archive.status_files import present_problems
 from backstay.config.model import Configuration
 from backstay.durable import LocalDisk
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors import ExitStatus
 from backstay.errors.known_values import typed_in
 from backstay.repository.notes.turns import Heartbeat
@@ -117,7 +118,7 @@ def tell_invalid_configuration(
         configuration = Configuration(clusters={}, repositories={}, tiers={}, state_dir=state, alert=alert)
         access = access.of(configuration)
         # Only clusters that this host has backed up: a mistake in a first draft needs no alert.
-        for directory in sorted((access.state_directory / "clusters").iterdir()):
+        for directory in sorted(StateDirectory(access.state_directory).clusters.iterdir()):
             if directory.name == cluster or (not cluster and directory.name in text):
                 Alerts(configuration, directory.name, access, reporter).tell_error(problem)
 
@@ -294,10 +295,10 @@ class Alerts:
 
     def _is_alone(self) -> bool:
         """Whether no other cluster has a trouble. At Healthchecks, all clusters share one check, which good news would reset."""
-        return not any(has_trouble(self._state / "clusters" / name) for name in self._other_clusters)
+        return not any(has_trouble(self._state, name) for name in self._other_clusters)
 
     def _send_good_news(self, subject: str, text: str, receivers: Sequence[Receiver]) -> None:
-        if not receivers or has_trouble(self._state / "clusters" / self._cluster):
+        if not receivers or has_trouble(self._state, self._cluster):
             return
         message = Message(
             cluster=self._cluster, state="ok", subject=subject, text=text, name=BACKUPS.name, is_last=self._is_alone()

@@ -19,6 +19,7 @@ from backstay.backups.agent.problems import Problem, Trouble
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk, rewrite
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, catalogue
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.runtime.clock import Clock
@@ -65,17 +66,18 @@ class EtcdWatch:
         # Most runs have nothing to do, and doctor is slow to import.
         from backstay.doctor.probes.watch import gather_for_watch
         from backstay.doctor.subjects.quorum import MEMBER_UNREACHABLE
-        from backstay.doctor.vitals.history import history_file, read_history
+        from backstay.doctor.vitals.history import read_history
         from backstay.doctor.watch import judge
         from backstay.host import LocalHost
         from backstay.text.typed_json import to_json
 
-        history = read_history(file := history_file(self.state, self.cluster.name))
+        paths = StateDirectory(self.state).cluster(self.cluster.name)
+        history = read_history(paths.etcd_history)
         outcome = judge(gather_for_watch(self.reach(), history.samples, LocalHost(self.root), self.clock), history)
         try:
-            rewrite(LocalDisk(), file, json.dumps(to_json(outcome.history)).encode(), mode=0o600)
+            rewrite(LocalDisk(), paths.etcd_history, json.dumps(to_json(outcome.history)).encode(), mode=0o600)
         except errors.BackstayError:
-            if not self._take_hourly_turn(file.with_suffix(".unsaved")):
+            if not self._take_hourly_turn(paths.unsaved_etcd_history):
                 return None
         left_out = {MEMBER_UNREACHABLE.code} - {problem.code for problem in told} if is_outage_told else set()
         codes = {finding.code for finding in outcome.findings} - left_out

@@ -49,6 +49,7 @@ from backstay.daemon.etcd_watch import EtcdWatch
 from backstay.daemon.signing_keys import signing_keys
 from backstay.daemon.verdict import RunVerdict
 from backstay.durable import LocalDisk, remove_leftovers
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors import ExitStatus
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
@@ -59,7 +60,7 @@ from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.running_history import has_other_history
-from backstay.resolve.secured_history import RESTORE_DIRECTORY, remove_expired
+from backstay.resolve.secured_history import remove_expired
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, outcome
 from backstay.telemetry import Reporter
@@ -150,7 +151,7 @@ class SingleRun:
                 with self._attempt(role):
                     with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
                         remove_leftovers(wiring.tools.spill)
-                    remove_expired(self._access.state_directory / RESTORE_DIRECTORY)
+                    remove_expired(StateDirectory(self._access.state_directory).kube_restore)
                     report, memory = self._maintain(wiring) if role == MAINTAINER else self._back_up(wiring)
             finally:
                 wiring.tools.progress.finish()

@@ -9,6 +9,7 @@ the same target at once, the first one to finish succeeds, and the others get an
     replacement             keeps links, owner and mode of a replaced file
     temporary               names for incomplete files
     legacy_cleanup          removes leftovers of older releases
+    state_directory         the paths in the state directory of a host
     os_errors               turns errors of the operating system into declared errors
     unsupported_operations  warns if a file system does not support a step
     free_space              checks for free space before writing

@@ -20,6 +20,7 @@ from typing import Any, BinaryIO, NamedTuple
 
 from backstay import errors
 from backstay.durable import Disk, durable_file, make_directories, translated
+from backstay.durable.state_directory import StateDirectory
 from backstay.formats.comparison import Comparison, Outcome, series_of
 from backstay.formats.deletion import Deletion
 from backstay.formats.membership import Member
@@ -175,7 +176,7 @@ class LastBackups:
         self._inherit = inherit
         self._state_directory = state_directory
         digest = hashlib.sha256(ascii(destination).encode()).hexdigest()[:16]
-        self._directory = state_directory / "history" / cluster / digest
+        self._directory = StateDirectory(state_directory).fingerprints / cluster / digest
         self._disk = disk
         self.deletions = DeletionFiles(self._directory, disk)
 
@@ -299,7 +300,7 @@ class LastBackups:
 def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
     """The backups of each cluster in each destination, oldest first. The list with the newest backup comes first."""
     with contextlib.suppress(OSError):
-        found = filter(None, map(_read_directory, sorted(state_directory.glob("history/*/*"))))
+        found = filter(None, map(_read_directory, sorted(StateDirectory(state_directory).fingerprints.glob("*/*"))))
         return sorted(found, key=lambda backups: backups[-1].time, reverse=True)
     return []
 

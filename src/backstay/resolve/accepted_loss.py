@@ -17,6 +17,7 @@ from backstay.backups.plain.file_names import HOLD_SUFFIX, RELEASE_SUFFIX
 from backstay.backups.retention.mark import require_maintainer
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, make_directories, rewrite
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import advice, fragment
 from backstay.history.acceptance import Acceptance, encode_acceptance
 from backstay.history.events import Event
@@ -73,7 +74,7 @@ def noted_on_host(access: Access, cluster: str) -> list[str]:
 
 
 def _notes_file(access: Access, cluster: str) -> Path:
-    return access.state_directory / "clusters" / cluster / "accepted-losses"
+    return StateDirectory(access.state_directory).cluster(cluster).accepted_losses
 
 
 def give_up(

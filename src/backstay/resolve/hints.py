@@ -14,6 +14,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.blobs import parse_location
 from backstay.durable.mounts import unmounted
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.folders import is_folder
@@ -118,7 +119,7 @@ def explain_signing_key(
         return
     with suppress(KeyError, OSError):
         state = Path(pwd.getpwnam(environment["SUDO_USER"]).pw_dir) / _STATE_BELOW_HOME
-        if (state / repository / "signing.key").is_file():
+        if StateDirectory(state).signing_key(repository).is_file():
             option = fragment("--state-dir {}", state)
             problem.next_step = f"add `{option}`: the user who called sudo has the key of this host"
 

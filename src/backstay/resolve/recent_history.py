@@ -15,6 +15,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import LocalDisk
+from backstay.durable.state_directory import StateDirectory
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.kube.cluster_uid import is_same_etcd
@@ -28,7 +29,6 @@ from backstay.resolve.clusters import host_root, listens, reach
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repository_names import configured_cluster
 from backstay.resolve.secured_history import (
-    RESTORE_DIRECTORY,
     modification_time,
     remove_expired,
     secured_files,
@@ -76,7 +76,7 @@ class RecentHistory(Closing):
     ) -> None:
         self._sources, self._settings, self._keys, self._present = sources, settings, keys, present
         self._opened, self._backed_up = ExitStack(), Revision(0)
-        self.directory = sources.access.state_directory / RESTORE_DIRECTORY
+        self.directory = StateDirectory(sources.access.state_directory).kube_restore
         self.why_missing = "etcd has compacted its history"
         self.secured: Path | None = None
         """The snapshot that this command has saved."""

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import known, known_subjects
 from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
@@ -38,7 +39,6 @@ if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read
     from backstay.telemetry import Progress
 
 SYSTEM_STATE = "/var/lib/backstay"
-_STATUS_CACHE = "status-cache"
 _CHECKED = "checked-manifests"
 
 
@@ -319,7 +319,7 @@ def opened_repository(
 
             # These objects never change, and each read checks their seal or signature.
             repository.store = CachingStore(store, cache, (object_names.RUNS, object_names.MANIFESTS))
-        documents = access.state_directory / _STATUS_CACHE / repository.id
+        documents = StateDirectory(access.state_directory).status_cache(repository.id)
         if reads_only_new and parse_location(location).scheme != "file":
             from backstay.blobs.wrappers.cache import ListingCacheStore
             from backstay.repository.object_names import RUNS

@@ -17,10 +17,9 @@ from typing import Any
 
 from backstay import errors
 from backstay.durable import LocalDisk, make_directories, translated, write_durable
+from backstay.durable.state_directory import KUBE_RESTORE
 from backstay.snapshot.opened import Unpacking
 
-RESTORE_DIRECTORY = "kube-restore"
-"""The folder of the state directory in which restores keep their files."""
 KEPT_FOR = timedelta(days=7)
 _PATTERN = "etcd-*.db.age"
 _IN_MEMORY = Path("/dev/shm")
@@ -50,7 +49,7 @@ def with_secured_key(unpacking: Unpacking, file: Path) -> Unpacking:
 
         return read_age_identities([(str(_IN_MEMORY), _secret())])
 
-    return replace(unpacking, identities=identities) if file.match(f"{RESTORE_DIRECTORY}/{_PATTERN}") else unpacking
+    return replace(unpacking, identities=identities) if file.match(f"{KUBE_RESTORE}/{_PATTERN}") else unpacking
 
 
 def secured_files(directory: Path) -> list[Path]:

@@ -3,8 +3,6 @@
 A message is sent when a trouble begins, when it changes, once a day while it lasts, and when it ends. Each `Topic` has its own
 messages, so that a good backup does not end the alert about a failed drill. A trouble lasts until a run has looked at the same
 thing again.
-
-    STATE/clusters/<cluster>/alert-<topic>      JSON: the present trouble; the codes in the last message, and its time
 """
 
 from __future__ import annotations
@@ -27,6 +25,7 @@ from backstay.backups.agent.alert_receivers import Receiver, Service
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import Disk, rewrite
+from backstay.durable.state_directory import ClusterDirectory, StateDirectory
 from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -34,7 +33,6 @@ _log = logging.getLogger(__name__)
 REMIND_AFTER = timedelta(days=1)
 _REPEAT_TO_ALERTMANAGER = timedelta(minutes=1)
 """Alertmanager forgets its alerts when it restarts. It expects repetitions, and does not pass them on."""
-FILE_PREFIX = "alert-"
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,8 +117,6 @@ ETCD = Topic(
     ok_text="On {}, backstay no longer reports a trouble of etcd.\n",
 )
 """Not among the `TOPICS`, which are about backups."""
-_ETCD_FILE = "etcd-alert"
-"""Without the prefix: 0.6.0 would take it for a trouble, which it could never end."""
 # Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
 _FILES = {
     BACKUPS: "agent",
@@ -182,14 +178,13 @@ def due_message(
 
 def alert_file(state: Path, cluster: str, topic: Topic) -> Path:
     """The file of a topic, below the state directory."""
-    return state / "clusters" / cluster / (_ETCD_FILE if topic is ETCD else f"{FILE_PREFIX}{_FILES[topic]}")
+    return _topic_file(StateDirectory(state).cluster(cluster), topic)
 
 
 def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiver) -> Path:
     """The file of a topic for a receiver after the first. Each has its own, so that a retry goes only to the one that failed."""
-    usual = alert_file(state, cluster, topic)
     digest = hashlib.sha256(repr((receiver.mail, receiver.hook, receiver.command)).encode()).hexdigest()
-    return usual.parent / "receivers" / digest[:16] / usual.name
+    return _topic_file(StateDirectory(state).cluster(cluster).further_receiver(digest[:16]), topic)
 
 
 def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Problem]:
@@ -208,13 +203,13 @@ def sent_alerts(state: Path, cluster: str) -> list[str]:
     return [f"{topic.name} {code}" for topic in TOPICS for code in read_alert(alert_file(state, cluster, topic)).codes]
 
 
-def has_trouble(directory: Path) -> bool:
-    """Whether the last message of any topic in the `directory` of a cluster was about a trouble."""
-    return any(read_alert(file).codes for file in _alert_files(directory))
+def has_trouble(state: Path, cluster: str) -> bool:
+    """Whether the last message of any topic of a cluster was about a trouble."""
+    return any(read_alert(file).codes for file in StateDirectory(state).cluster(cluster).alerts())
 
 
-def _alert_files(directory: Path) -> list[Path]:
-    return [*directory.glob(f"{FILE_PREFIX}*"), directory / _ETCD_FILE]
+def _topic_file(directory: ClusterDirectory, topic: Topic) -> Path:
+    return directory.etcd_alert if topic is ETCD else directory.alert(_FILES[topic])
 
 
 class Alarm:
@@ -278,7 +273,7 @@ class Alarm:
         is_early = state.since is not None and (state.checked or now) - state.since < self._topic.patience
         if message is None or (is_early and not state.codes):
             return False
-        others = (file for file in _alert_files(self._file.parent) if file != self._file)
+        others = (file for file in ClusterDirectory(self._file.parent).alerts() if file != self._file)
         is_last = is_alone and not any(read_alert(file).codes for file in others)
         _log.info("sending the alert %r to %s", message.subject, self._receiver)
         send(self._receiver, replace(message, is_last=is_last), environment)

@@ -1,11 +1,6 @@
-"""Stores the last runs of this host for each cluster. From these, `scheduler` computes which copies are due.
+"""Stores the last runs of this host for each cluster. From these, `due` computes which copies are due.
 
-    STATE/clusters/<cluster>/runs-0000000000000042      JSON: the last runs of each copy, and when its backups were last verified
-    STATE/clusters/<cluster>/requested                  exists if the next run of the agent has to make backups, due or not
-    STATE/clusters/<cluster>/attempt-<role>             when the present work began; a killed run leaves it behind
-    STATE/clusters/<cluster>/lock                       locked while a run makes backups
-    STATE/clusters/<cluster>/lock-maintainer            locked while a maintainer works, which may take hours and delays no backup
-
+Each numbered file, such as `runs-0000000000000042`, has the last runs of each copy, and when its backups were last verified.
 A new file is written completely before the older ones are removed. The agent and the maintainer both write these files,
 and keep each other's changes. If no file can be read, the run asks the places for their newest backup instead.
 """
@@ -27,13 +22,13 @@ from typing import Any, TypeVar
 from backstay import errors
 from backstay.backups.create.host_state import lock_file
 from backstay.durable import Disk, rewrite, translated, write_durable
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import advice
 from backstay.policy.schedule import RECENT_RUNS, Run
 from backstay.runtime.quick_dataclass import dataclass
 
 _FORMAT = 1
 _PREFIX = "runs-"
-_REQUEST = "requested"
 _LARGEST = 1 << 20
 _FAILURES = 12
 Memory = TypeVar("Memory", "CopyMemory", "RunMemory")
@@ -146,7 +141,8 @@ class RunJournal:
 
     def __init__(self, state: Path, cluster: str, disk: Disk, locations: Mapping[str, str] | None = None) -> None:
         self._places = locations or {}
-        self._directory = state / "clusters" / cluster
+        self._paths = StateDirectory(state).cluster(cluster)
+        self._directory = self._paths.path
         self._disk = disk
 
     @contextlib.contextmanager
@@ -156,7 +152,7 @@ class RunJournal:
         Raises `RUN_AT_WORK` if another run holds it, unless this one `waits`. If the disk is full or read-only, the block runs
         without a lock.
         """
-        descriptor = self._lock("lock-maintainer" if is_maintainer else "lock", waits=waits)
+        descriptor = self._lock(self._paths.lock(is_maintainer=is_maintainer), waits=waits)
         try:
             yield
         finally:
@@ -171,7 +167,7 @@ class RunJournal:
         """
         own = hashlib.sha256(os.fsencode(configuration.resolve())).hexdigest()[:16]
         try:
-            descriptor = self._lock(f"lock-staying{'-maintainer' if is_maintainer else ''}-{own}", waits=False)
+            descriptor = self._lock(self._paths.service_lock(own, is_maintainer=is_maintainer), waits=False)
         except errors.BackstayError as problem:
             problem.next_step = advice(
                 "leave the other command running; in cron or a timer, write `backstay run --once`"
@@ -183,16 +179,16 @@ class RunJournal:
             if descriptor is not None:
                 os.close(descriptor)
 
-    def _lock(self, name: str, *, waits: bool) -> int | None:
+    def _lock(self, file: Path, *, waits: bool) -> int | None:
         with contextlib.suppress(OSError):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        return lock_file(self._directory / name, waits=waits)
+        return lock_file(file, waits=waits)
 
     @property
     def is_running(self) -> bool:
         """Whether a run is making backups now. The answer comes from Linux's list of locks: a test lock could turn a run away."""
         try:
-            file = (self._directory / "lock").stat()
+            file = self._paths.lock().stat()
             locks = Path("/proc/locks").read_text()
         except OSError:
             return False
@@ -206,32 +202,32 @@ class RunJournal:
         with translated(self._directory):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         with self.lock(waits=True):
-            rewrite(self._disk, self._directory / _REQUEST, b"", mode=0o600)  # an earlier request may still be there
+            rewrite(self._disk, self._paths.request, b"", mode=0o600)  # an earlier request may still be there
 
     @property
     def is_requested(self) -> bool:
         """Whether `request` was called since the last `clear_request`."""
-        return (self._directory / _REQUEST).exists()
+        return self._paths.request.exists()
 
     def clear_request(self) -> None:
         """Forget the request, because a run has made the backups or reported why it could not."""
         with contextlib.suppress(OSError):
-            (self._directory / _REQUEST).unlink()
+            self._paths.request.unlink()
 
     def begin_attempt(self, role: str, now: datetime) -> None:
         """Record that work begins. Call this with the lock."""
         with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the backup
-            rewrite(self._disk, self._directory / f"attempt-{role}", now.isoformat().encode(), mode=0o600)
+            rewrite(self._disk, self._paths.attempt(role), now.isoformat().encode(), mode=0o600)
 
     def end_attempt(self, role: str) -> None:
         """Record that the work has ended, and that its result is reported."""
         with contextlib.suppress(OSError):
-            (self._directory / f"attempt-{role}").unlink()
+            self._paths.attempt(role).unlink()
 
     def unfinished_attempt(self, role: str) -> datetime | None:
         """When an attempt began that has not ended. For the holder of the lock, that is a run which was killed."""
         try:
-            return _time((self._directory / f"attempt-{role}").read_text())
+            return _time(self._paths.attempt(role).read_text())
         except (OSError, ValueError):
             return None
 

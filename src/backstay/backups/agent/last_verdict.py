@@ -1,7 +1,4 @@
-"""The last verdict that `run` has reached on this host. A run without work exports its troubles, and asks no storage.
-
-STATE/clusters/<cluster>/verdict      JSON of a `LastVerdict`
-"""
+"""The last verdict that `run` has reached on this host. A run without work exports its troubles, and asks no storage."""
 
 from __future__ import annotations
 
@@ -14,6 +11,7 @@ from backstay import errors
 from backstay.backups.agent.objectives import RECHECK_TROUBLE, Promised, report_lifetime
 from backstay.backups.agent.status import ClusterStatus
 from backstay.durable import Disk, rewrite
+from backstay.durable.state_directory import StateDirectory
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.record.entries import OK, Entry, Kind, Promise, RecordedTrouble, decode_entry, encode_entry
 from backstay.runtime.quick_dataclass import dataclass
@@ -69,7 +67,7 @@ def is_news(entry: Entry, recorded: Entry) -> bool:
 
 def read_last_verdict(state: Path, cluster: str) -> LastVerdict | None:
     """None if there is none, or if its file is damaged."""
-    file = _file(state, cluster)
+    file = StateDirectory(state).cluster(cluster).verdict
     try:
         stored = json.loads(file.read_bytes())
         fields = Fields(stored, str(file))
@@ -92,8 +90,4 @@ def store_last_verdict(state: Path, cluster: str, last: LastVerdict, disk: Disk)
         "recorded": encode_entry(last.recorded),
     }
     with contextlib.suppress(errors.BackstayError):
-        rewrite(disk, _file(state, cluster), json.dumps(value).encode(), mode=0o600)
-
-
-def _file(state: Path, cluster: str) -> Path:
-    return state / "clusters" / cluster / "verdict"
+        rewrite(disk, StateDirectory(state).cluster(cluster).verdict, json.dumps(value).encode(), mode=0o600)

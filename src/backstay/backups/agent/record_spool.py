@@ -1,7 +1,5 @@
 """The entries that only a run can add to the record: its failures, its plain files and its verdict.
 
-    STATE/clusters/<cluster>/unrecorded      JSON: for each repository, the entries that it does not have yet
-
 Every repository gets them, because the one that has failed may never answer again. If it does, it gets them then.
 """
 
@@ -19,6 +17,7 @@ from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import RUN_KILLED
 from backstay.durable import Disk, rewrite
+from backstay.durable.state_directory import StateDirectory
 from backstay.repository.document_fields import Fields
 from backstay.repository.record.entries import STALE, Entry, Kind, decode_entry, encode_entry
 from backstay.repository.record.events import record
@@ -52,7 +51,7 @@ class RecordSpool:
     """The entries that wait for the `repositories` of a cluster. Use it with the lock of the run. No method raises an error."""
 
     def __init__(self, state: Path, cluster: str, repositories: Sequence[str], disk: Disk) -> None:
-        self._file = state / "clusters" / cluster / "unrecorded"
+        self._file = StateDirectory(state).cluster(cluster).record_spool
         self._disk = disk
         stored = self._load()
         self._waiting = {name: stored.get(name, []) for name in repositories}

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay.durable import LocalDisk, rewrite
+from backstay.durable.state_directory import StateDirectory
 from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
@@ -55,13 +56,13 @@ def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> N
         "holes": report.holes,
         "problem": report.problem,
     }
-    rewrite(LocalDisk(), state / "archives" / cluster / copy, json.dumps(value).encode(), mode=_MODE)
+    rewrite(LocalDisk(), StateDirectory(state).archive_reports(cluster) / copy, json.dumps(value).encode(), mode=_MODE)
 
 
 def read_reports(state: Path, cluster: str) -> Mapping[str, ArchiveReport]:
     """The reports of a cluster by copy. Unreadable files are ignored."""
     found = {}
-    for path in sorted((state / "archives" / cluster).glob("*")):
+    for path in sorted(StateDirectory(state).archive_reports(cluster).glob("*")):
         try:
             value = json.loads(path.read_bytes())
             until = None if value["until"] is None else datetime.fromtimestamp(value["until"], UTC)
@@ -77,7 +78,7 @@ def present_problems(state: Path, cluster: str, now: datetime) -> Mapping[str, s
     found = {}
     for copy, report in read_reports(state, cluster).items():
         with contextlib.suppress(OSError):
-            age = now.timestamp() - (state / "archives" / cluster / copy).stat().st_mtime
+            age = now.timestamp() - (StateDirectory(state).archive_reports(cluster) / copy).stat().st_mtime
             if report.problem and age < _FRESH_SECONDS:
                 found[copy] = report.problem
     return found

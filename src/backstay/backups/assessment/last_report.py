@@ -1,4 +1,4 @@
-"""What this host has found about its last backup in each copy: `clusters/CLUSTER/assessed/COPY` in the state directory."""
+"""What this host has found about its last backup in each copy."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.assessment.findings import findings_of
 from backstay.durable import LocalDisk, write_durable
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, Severity
 from backstay.formats.assessment import Assessment
 
@@ -28,7 +29,7 @@ class AssessmentReport(NamedTuple):
 
 def report_file(state_directory: Path, cluster: str, copy: str) -> Path:
     """The place of the report about one copy."""
-    return state_directory / "clusters" / cluster / "assessed" / copy
+    return StateDirectory(state_directory).cluster(cluster).assessments / copy
 
 
 def save_report(file: Path | None, report: AssessmentReport, backup: str) -> None:
@@ -59,7 +60,7 @@ def read_report(file: Path) -> AssessmentReport | None:
 def read_reports(state_directory: Path, cluster: str) -> dict[str, AssessmentReport]:
     """The reports about `cluster`, by their backups."""
     try:
-        files = list(report_file(state_directory, cluster, "").iterdir())
+        files = list(StateDirectory(state_directory).cluster(cluster).assessments.iterdir())
     except OSError:
         return {}
     return {report.backup: report for report in map(read_report, files) if report is not None}

@@ -39,6 +39,7 @@ from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey, read_document, read_signing_key
 from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
+from backstay.durable.state_directory import SIGNING_KEY, StateDirectory
 from backstay.errors.suggest import advice
 from backstay.formats.deletion import Deletion
 from backstay.repository import object_names
@@ -83,7 +84,7 @@ class WriterState:
     """The state directory of one repository. `key` is used if the directory has no signing key."""
 
     def __init__(self, directory: Path, repository: str, disk: Disk, key: SigningKey | None = None) -> None:
-        self._directory = directory / repository
+        self._directory = StateDirectory(directory).repository(repository)
         self._disk = disk
         self._key = key
 
@@ -105,7 +106,7 @@ class WriterState:
     def found(self, key: SigningKey, roots: tuple[str, ...]) -> None:
         """Store the signing key and the root keys of a repository. Raises `TARGET_EXISTS`, and the errors of writing."""
         self._make()
-        write_durable(self._disk, self._directory / "signing.key", f"{key.as_text()}\n".encode())
+        write_durable(self._disk, self._directory / SIGNING_KEY, f"{key.as_text()}\n".encode())
         self.pin(roots)
 
     def prepare(self, key: SigningKey) -> None:
@@ -124,7 +125,7 @@ class WriterState:
             return
         try:
             with contextlib.suppress(FileNotFoundError):  # a running archive has just done the same
-                os.replace(self._next, self._directory / "signing.key")
+                os.replace(self._next, self._directory / SIGNING_KEY)
             self._disk.sync_directory(self._directory)
         except OSError as problem:
             raise self._unusable(self._next, problem) from problem
@@ -146,11 +147,11 @@ class WriterState:
     @property
     def maintainer(self) -> WriterState:
         """The directory of a maintainer's key. It is separate, so that an agent on the same host can be denied access."""
-        return WriterState(self._directory.parent / "maintainer", self._directory.name, self._disk)
+        return WriterState(StateDirectory(self._directory.parent).maintainer, self._directory.name, self._disk)
 
     def has_signing_key(self) -> bool:
         """Whether this host may sign backups."""
-        return self._key is not None or (self._directory / "signing.key").exists()
+        return self._key is not None or (self._directory / SIGNING_KEY).exists()
 
     def maintaining_key(self) -> SigningKey:
         """The key that signs maintenance: the maintainer's key if it exists, else this host's key. Raises `SIGNING_KEY_INVALID`."""
@@ -159,7 +160,7 @@ class WriterState:
 
     def signing_key(self) -> SigningKey:
         """The key of this host. Raises `SIGNING_KEY_INVALID`."""
-        path = self._directory / "signing.key"
+        path = self._directory / SIGNING_KEY
         data = self._read(path)
         if data is None and self._key is not None:
             return self._key

@@ -15,6 +15,7 @@ from backstay import errors
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.backups.deploy.systemd import UNIT_ENDINGS
 from backstay.durable import Disk, rewrite
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
 from backstay.host.systemd import Systemd
@@ -22,10 +23,6 @@ from backstay.telemetry import Reporter
 
 UNITS = "etc/systemd/system"
 """The directory for the units of an administrator, below the root of the host."""
-_COPIES = "units"
-"""This directory below the state directory has the units as they were installed, to tell whether somebody has edited them."""
-REMOVED = "removed-units"
-"""This directory below the state directory gets the removed units, because somebody may have edited them."""
 _MODE = 0o644
 _SHOWN = 12
 """The error shows so many lines of the failed backup."""
@@ -42,7 +39,9 @@ def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> lis
     """The units that are missing or outdated. Raises `TARGET_EXISTS` if one of them is not as `install` has left it."""
     changed = [name for name, text in units.items() if _read(directory / name) != text]
     others = [
-        directory / name for name in changed if _read(directory / name) not in (None, _read(state / _COPIES / name))
+        directory / name
+        for name in changed
+        if _read(directory / name) not in (None, _read(StateDirectory(state).installed_units / name))
     ]
     if others:
         raise errors.TARGET_EXISTS.error(
@@ -63,7 +62,7 @@ def install(units: Mapping[str, str], directory: Path, state: Path, disk: Disk) 
     for name, text in units.items():
         if name in changed:
             rewrite(disk, directory / name, text.encode(), mode=_MODE)
-        rewrite(disk, state / _COPIES / name, text.encode(), mode=_MODE)
+        rewrite(disk, StateDirectory(state).installed_units / name, text.encode(), mode=_MODE)
     return replaced
 
 
@@ -146,6 +145,6 @@ def remove(removal: Removal, state: Path, systemd: Systemd, disk: Disk) -> None:
     if removal.disabled:
         systemd.disable(removal.disabled)
     for file in removal.files:
-        rewrite(disk, state / REMOVED / file.name, file.read_bytes(), mode=_MODE)
+        rewrite(disk, StateDirectory(state).removed_units / file.name, file.read_bytes(), mode=_MODE)
         file.unlink()
     systemd.reload()

@@ -32,6 +32,7 @@ from backstay.backups.plain.metadata_file import BackupRecord, with_comparison
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.backups.plain.upload import Parcel, bring
 from backstay.durable import Disk
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
 from backstay.formats.break_kind import BreakKind, encode_hold_reason
 from backstay.formats.comparison import NOT_COMPARED, Outcome
@@ -59,7 +60,6 @@ from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTOR
 from backstay.text.values import hex_id
 
 _log = logging.getLogger(__name__)
-_ABSENT = "absent"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -137,7 +137,7 @@ def store_compared(
     bring(destination, parcel, now, retention, verify_copy=verify_copy)
     if host is not None and saved.state_directory is not None and comparison.series:
         with _only_logged():
-            absent = LastBackups(saved.state_directory / _ABSENT, cluster, location, disk)
+            absent = LastBackups(StateDirectory(saved.state_directory).absent_disks, cluster, location, disk)
             _compare_across_disks(destination, absent, memory, saved)
         with _only_logged():
             settle_deletions(destination, parcel.cluster, host, new, saved.max_key_loss)

@@ -14,9 +14,9 @@ from pathlib import Path
 
 from backstay.durable import Disk, make_directories
 from backstay.durable.atomic_write import rewrite
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
 
-_DIRECTORY = "drills"
 _SMALL_BYTES = 16 << 20
 """Below this size, a drill mostly waits for etcd to start."""
 
@@ -62,4 +62,4 @@ def recall_times(state_directory: Path, size: int) -> DrillTimes | None:
 
 
 def _path(state_directory: Path, size: int) -> Path:
-    return state_directory / _DIRECTORY / f"{max(size, _SMALL_BYTES).bit_length()}.json"
+    return StateDirectory(state_directory).drill_times / f"{max(size, _SMALL_BYTES).bit_length()}.json"

@@ -12,9 +12,9 @@ from pathlib import Path
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import Disk, make_directories
 from backstay.durable.atomic_write import rewrite
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
 
-_DIRECTORY = "drills/served"
 _MOST_KEPT = 64
 
 
@@ -37,4 +37,4 @@ def was_drilled(state_directory: Path, sha256: str, program: EtcdProgram | None)
 
 
 def _path(state_directory: Path, sha256: str, program: EtcdProgram) -> Path:
-    return state_directory / _DIRECTORY / f"{sha256}-{program.version}"
+    return StateDirectory(state_directory).drilled_files / f"{sha256}-{program.version}"

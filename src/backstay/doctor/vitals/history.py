@@ -1,6 +1,6 @@
 """The samples that `run` takes of an etcd. They date its counters, and show how fast its disk and its quota fill.
 
-STATE/clusters/<cluster>/etcd-history      JSON of a `WatchHistory`; docs/formats/etcd-history.md describes it
+Their file has the JSON of a `WatchHistory`; docs/formats/etcd-history.md describes it
 """
 
 from __future__ import annotations
@@ -61,11 +61,6 @@ class WatchHistory:
 
     samples: tuple[Sample, ...] = ()
     sightings: Mapping[str, Sighting] = field(default_factory=dict)
-
-
-def history_file(state: Path, cluster: str) -> Path:
-    """The file of a cluster, below the state directory."""
-    return state / "clusters" / cluster / "etcd-history"
 
 
 def read_history(file: Path) -> WatchHistory:

@@ -18,6 +18,7 @@ from backstay.blobs import parse_location
 from backstay.config.model import Cluster, Form, RepositoryEntry
 from backstay.config.search_path import SYSTEM
 from backstay.crypto.signatures import SigningKey, read_signing_keys
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.host import Host
 from backstay.resolve.recovery.configured_backups import host_configuration
@@ -95,7 +96,7 @@ def _repositories(cluster: Cluster) -> list[RepositoryEntry]:
 
 
 def _count_keys(access: Access) -> int:
-    return len(list(access.state_directory.glob("*/signing.key")))
+    return len(StateDirectory(access.state_directory).signing_keys())
 
 
 def root_keys_in(identities: Iterable[str]) -> list[SigningKey]:

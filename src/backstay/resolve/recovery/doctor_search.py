@@ -15,7 +15,8 @@ from backstay.backups.create.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
 from backstay.doctor.probes.machine import started_by_hand, unmanaged_etcd
-from backstay.doctor.vitals.history import history_file, read_history
+from backstay.doctor.vitals.history import read_history
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
@@ -113,7 +114,9 @@ def search_for(
         remembered_members=remembered_members(remembered),
         former_members=former_members(remembered),
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
-        samples=read_history(history_file(access.state_directory, cluster.name)).samples if cluster else (),
+        samples=read_history(StateDirectory(access.state_directory).cluster(cluster.name).etcd_history).samples
+        if cluster
+        else (),
         read_breaks=partial(_proven_breaks, cluster, access, host) if cluster else tuple,
         read_released=partial(_ask_copies, cluster, access, host, methodcaller("released")) if cluster else tuple,
         counts_since=partial(_counts_since, cluster, access, host),

@@ -6,11 +6,12 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.deploy.deployment import Deployment
-from backstay.backups.deploy.systemd_install import REMOVED, UNITS, plan_removal, remove
+from backstay.backups.deploy.systemd_install import UNITS, plan_removal, remove
 from backstay.cli.context import Call
 from backstay.cli.output.tables import pairs
 from backstay.config.parser import load
 from backstay.durable import LocalDisk
+from backstay.durable.state_directory import StateDirectory
 from backstay.host import systemd
 from backstay.resolve.clusters import host_root
 
@@ -37,7 +38,10 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
     kept = [
         ("Backups", f"{', '.join(repositories)}; keep operator.key and the recovery kits as long as you keep these"),
         ("Settings", str(config)),
-        ("State", f"{state}, with this host's keys, its logs, and the units in {REMOVED}/"),
+        (
+            "State",
+            f"{state}, with this host's keys, its logs, and the units in {StateDirectory(state).removed_units.name}/",
+        ),
         *(("Credentials", file) for file in credentials),
     ]
     if not units:

@@ -26,6 +26,7 @@ from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Duration
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors import ExitStatus
 from backstay.errors.known_values import current_shell
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, fragment, options, suggest
@@ -153,7 +154,6 @@ def command(
     from backstay.kube.restore.selection import Wanted
     from backstay.kube.restore.steps import Action
     from backstay.resolve.known_keys import KnownKeys
-    from backstay.resolve.secured_history import RESTORE_DIRECTORY
 
     try:
         labels = read_label_selector(selector) if selector else None
@@ -286,7 +286,10 @@ def command(
         if count or plan.pruned:
             show_text(lambda: wrapped_lines(f"{plan_text(plan)}\n\n{printable(heading)}"), err=True)
             call.confirm(wrapped_lines(question(plan)))
-        undo_file = kube.sources.access.state_directory / RESTORE_DIRECTORY / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
+        undo_file = (
+            StateDirectory(kube.sources.access.state_directory).kube_restore
+            / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
+        )
         restore.prepare(plan, undo_file)
         head["undo"] = undo = _undo_command(plan, undo_file, kubeconfig, context)
         if undo:

@@ -1,0 +1,166 @@
+"""The layout of the state directory, in which a host keeps its signing keys and what it remembers between commands.
+
+Earlier releases have left files under these names, so none may change. The module that uses a directory names the files in it.
+
+A new fact is a new JSON field with its own name and a default, or a new file. Readers ignore the fields that they do not know.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+SIGNING_KEY = "signing.key"
+KUBE_RESTORE = "kube-restore"
+_ALERT_PREFIX = "alert-"
+
+
+class StateDirectory:
+    """The paths below one state directory. None of them needs to exist."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    def repository(self, repository_id: str) -> Path:
+        """The keys of this host for one repository, what it has seen there, and the spools of its archives."""
+        return self.path / repository_id
+
+    def signing_key(self, repository_id: str) -> Path:
+        """The key with which this host signs its backups in one repository."""
+        return self.repository(repository_id) / SIGNING_KEY
+
+    def signing_keys(self) -> list[Path]:
+        """The signing keys that exist."""
+        return list(self.path.glob(f"*/{SIGNING_KEY}"))
+
+    def cluster(self, name: str) -> ClusterDirectory:
+        """What `run` remembers about one cluster."""
+        return ClusterDirectory(self.clusters / name)
+
+    def archive_reports(self, cluster: str) -> Path:
+        """How far the archives of a cluster have come: a file for each copy."""
+        return self.path / "archives" / cluster
+
+    def status_cache(self, repository_id: str) -> Path:
+        """The documents that `status` has read from a remote repository."""
+        return self.path / "status-cache" / repository_id
+
+    @property
+    def clusters(self) -> Path:
+        """A `ClusterDirectory` for each cluster that this host has backed up."""
+        return self.path / "clusters"
+
+    @property
+    def maintainer(self) -> Path:
+        """A second state directory for the keys of a maintainer, which the agent's unit may not read."""
+        return self.path / "maintainer"
+
+    @property
+    def fingerprints(self) -> Path:
+        """The fingerprints of the last backups, by cluster and destination."""
+        return self.path / "history"
+
+    @property
+    def absent_disks(self) -> Path:
+        """A second state directory for the fingerprints of plain files whose disk is not mounted."""
+        return self.path / "absent"
+
+    @property
+    def drill_times(self) -> Path:
+        """How long drills have taken, by the size of the database."""
+        return self.path / "drills"
+
+    @property
+    def drilled_files(self) -> Path:
+        """The hashes of the files that etcd has served in a drill."""
+        return self.drill_times / "served"
+
+    @property
+    def kube_restore(self) -> Path:
+        """The undo files of `kube restore`, and the history that it has secured."""
+        return self.path / KUBE_RESTORE
+
+    @property
+    def installed_units(self) -> Path:
+        """The systemd units as backstay has written them, to notice a person's changes."""
+        return self.path / "units"
+
+    @property
+    def removed_units(self) -> Path:
+        """The units that `deploy systemd --remove` has taken away. Somebody may have edited them."""
+        return self.path / "removed-units"
+
+    @property
+    def logs(self) -> Path:
+        """The diagnostic logs."""
+        return self.path / "log"
+
+
+class ClusterDirectory:
+    """The paths of one cluster. The numbered files of `backups.agent.journal` are directly in `path`."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    def lock(self, *, is_maintainer: bool = False) -> Path:
+        """Locked during a run. A maintainer has its own, because it may work for hours, and must delay no backup."""
+        return self.path / ("lock-maintainer" if is_maintainer else "lock")
+
+    def service_lock(self, digest: str, *, is_maintainer: bool) -> Path:
+        """Locked by the service whose backstay.toml has a path with this `digest`."""
+        return self.path / (f"lock-staying-maintainer-{digest}" if is_maintainer else f"lock-staying-{digest}")
+
+    def attempt(self, role: str) -> Path:
+        """When the present work began. A killed run leaves this file behind."""
+        return self.path / f"attempt-{role}"
+
+    def alert(self, topic: str) -> Path:
+        """The present trouble of one topic, and the last message about it."""
+        return self.path / f"{_ALERT_PREFIX}{topic}"
+
+    def alerts(self) -> list[Path]:
+        """The files of all topics."""
+        return [*self.path.glob(f"{_ALERT_PREFIX}*"), self.etcd_alert]
+
+    def further_receiver(self, digest: str) -> ClusterDirectory:
+        """The alerts to a receiver after the first."""
+        return ClusterDirectory(self.path / "receivers" / digest)
+
+    @property
+    def etcd_alert(self) -> Path:
+        """The alert about etcd itself. With the usual prefix, 0.6.0 would take it for a trouble that it could never end."""
+        return self.path / "etcd-alert"
+
+    @property
+    def etcd_history(self) -> Path:
+        """The samples of etcd's metrics and disks."""
+        return self.path / "etcd-history"
+
+    @property
+    def unsaved_etcd_history(self) -> Path:
+        """An empty file, which dates the last alert about etcd while the disk is full."""
+        return self.path / "etcd-history.unsaved"
+
+    @property
+    def request(self) -> Path:
+        """Exists if the next run has to make backups, due or not."""
+        return self.path / "requested"
+
+    @property
+    def verdict(self) -> Path:
+        """The last verdict on the backups."""
+        return self.path / "verdict"
+
+    @property
+    def record_spool(self) -> Path:
+        """The entries that the record of a repository does not have yet."""
+        return self.path / "unrecorded"
+
+    @property
+    def assessments(self) -> Path:
+        """The details of the last backup's assessment: a file for each copy."""
+        return self.path / "assessed"
+
+    @property
+    def accepted_losses(self) -> Path:
+        """The losses that a person has accepted, for the repositories that were away then."""
+        return self.path / "accepted-losses"
