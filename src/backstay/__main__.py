@@ -15,6 +15,8 @@ from collections.abc import Sequence
 from types import FrameType
 from typing import NoReturn
 
+from backstay.runtime.signals import raise_interruption
+
 _BEGIN_LABS = ("lab", "quiz", "demo")
 """These commands can start a new lab from the shell of another lab. They run without the fence of the other lab, because it would
 refuse connections to the servers of the new lab."""
@@ -24,10 +26,6 @@ Neither a list of a hundred thousand objects nor the calls of a server create cy
 long."""
 _INTERRUPTED = 130
 """The value of `ExitStatus.INTERRUPTED`, whose module is not loaded yet."""
-
-
-class Terminated(KeyboardInterrupt):
-    """This process received SIGTERM or SIGHUP; it is treated like Ctrl-C everywhere."""
 
 
 def kubectl_plugin() -> NoReturn:  # used by: pyproject.toml
@@ -43,7 +41,7 @@ def main(before: Sequence[str] = ()) -> NoReturn:
     for number in (signal.SIGTERM, signal.SIGHUP):
         # A signal that the parent process ignores stays ignored: nohup works this way.
         if signal.getsignal(number) is signal.SIG_DFL:
-            signal.signal(number, _terminate)
+            signal.signal(number, raise_interruption)
     sys.unraisablehook = _repeat_interrupt
     if (directory := os.environ.get("BACKSTAY_LAB")) and " ".join(sys.argv[1:2]) not in _BEGIN_LABS:
         from backstay.lab.isolation import fence
@@ -72,10 +70,6 @@ def _leave(status: int) -> NoReturn:
         with contextlib.suppress(OSError, ValueError):
             stream.flush()
     os._exit(status)
-
-
-def _terminate(number: int, frame: FrameType | None) -> None:
-    raise Terminated(signal.Signals(number).name)
 
 
 def _repeat_interrupt(ignored: sys.UnraisableHookArgs) -> None:

@@ -244,7 +244,7 @@ def test_run_stays_and_keeps_the_promise_by_itself(host: Host, monkeypatch: pyte
             raise KeyboardInterrupt
 
     monkeypatch.setattr(SystemClock, "sleep", sleep)
-    monkeypatch.setattr("backstay.daemon.single_run.SingleRun._watch_etcd", lambda *_: None)  # it sleeps too
+    monkeypatch.setattr("backstay.daemon.agent_run.AgentRun.watch_etcd", lambda *_: None)  # it sleeps too
     said = host.say("run", "--cluster", "eu", status=130)
     assert looks == [60.0] * 3
     assert said.count("saved to") == 1, "it speaks when there is something to say"
@@ -358,7 +358,7 @@ def test_keys_beside_the_state_sign_where_the_state_is_lost(host: Host) -> None:
 def test_a_maintainer_replaces_its_group_at_the_pushgateway_so_that_a_trouble_ends(host: Host) -> None:
     host.once()
     shutil.rmtree(host.root / "state/clusters")  # as on its own host, it knows no last backup
-    with mock.patch("backstay.daemon.single_run.push") as push:
+    with mock.patch("backstay.daemon.base_run.push") as push:
         host.once("--identity", host.key, "--push-to", "http://127.0.0.1:1")
     assert push.call_args.kwargs == {"replace": True}
 

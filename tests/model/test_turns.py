@@ -21,7 +21,7 @@ from backstay.testing import Etcd
 from tests.support.harness.sampling import few
 from tests.support.services.alert_servers import web_hook
 
-READ = "backstay.daemon.single_run.read_cluster"
+READ = "backstay.daemon.agent_run.read_cluster"
 
 
 class Hosts:

@@ -209,11 +209,12 @@ class Alerts:
             self._is_expecting = True
             alarm.note(troubles.of_interruption(report.copies), SystemClock().now())
 
-    def tell_results(self, report: AgentReport | MaintenanceReport, promised: Promised) -> None:
+    def tell_maintenance(self, report: MaintenanceReport) -> None:
+        """Tell how the work of a maintainer has ended."""
+        self.tell(MAINTENANCE, troubles.of_maintenance(report))
+
+    def tell_results(self, report: AgentReport, promised: Promised) -> None:
         """Tell how verification and maintenance have ended. Healthchecks also gets a message after each good backup."""
-        if isinstance(report, MaintenanceReport):
-            self.tell(MAINTENANCE, troubles.of_maintenance(report))
-            return
         checks = troubles.of_checks(report)
         self.tell(CHECKS, Trouble(unchecked=report.copies) if checks is None and self._is_expecting else checks)
         self.tell(PROMISES, troubles.of_promises(report, promised))

@@ -9,11 +9,13 @@ from backstay import errors
 from backstay.backups.agent.journal import RunJournal
 from backstay.config.parser import load
 from backstay.daemon.archive_threads import Archives
-from backstay.daemon.single_run import RunOptions, RunResult, SingleRun
+from backstay.daemon.options import RunOptions, RunResult
+from backstay.daemon.single_run import load_run, run_once
 from backstay.durable import LocalDisk
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime.clock import Clock
+from backstay.runtime.signals import Terminated
 from backstay.runtime.workers import unexpected
 from backstay.telemetry import Reporter
 
@@ -29,22 +31,19 @@ def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Repo
 
     try:
         with _only_one(options.cluster, options.access), Archives(reporter, clock, scale=options.scale) as archives:
-            run = SingleRun(options, reporter)
-            run.work(show, archives)
+            run = load_run(options, reporter)
+            run_once(run, show, archives)
             while True:
                 clock.sleep(max(1, _LOOK_SECONDS - run.watch_seconds) / options.scale)
                 try:
-                    run = SingleRun(options, reporter)
-                    run.work(show_work, archives)
+                    run = load_run(options, reporter)
+                    run_once(run, show_work, archives)
                 except Exception as defect:  # any error: the command must survive one failed check
                     problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                     reporter.warn(
                         f"this run failed, and backstay tries again in a minute: {problem}", code=problem.kind.code
                     )
-    except KeyboardInterrupt as interruption:
-        # SIGTERM arrives as an interruption with the name of the signal. It is the usual end of a service, and not an error.
-        if str(interruption) != "SIGTERM":
-            raise
+    except Terminated:  # the usual end of a service, and not an error
         reporter.note("stopped by SIGTERM")
 
 

@@ -1,4 +1,4 @@
-"""The last step of a run: it reaches the verdict that `status` shows, and passes it on to the alerts, the metrics and the record.
+"""Reaches the verdict that `status` shows, and passes it on to the alerts, the metrics and the record.
 
 A run that has worked always asks the repositories. Any other run does so only every few hours, or when something has changed.
 """

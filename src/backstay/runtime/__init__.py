@@ -8,6 +8,7 @@ lazy_imports     imports the names of a package on first use
 malloc           returns freed memory to the system
 native           loads the Rust extension
 quick_dataclass  a `dataclass` that is faster to define
+signals          turns signals into exceptions
 sudo_path        the programs that sudo does not find
 wait             polls until a deadline
 workers          runs work on threads, with a time limit

@@ -18,6 +18,7 @@ import yaml
 from backstay.cli.app import run
 from backstay.host import systemd
 from backstay.runtime.clock import SystemClock
+from backstay.runtime.signals import Terminated
 from backstay.testing import Etcd
 from tests.support.hosts.unit_runner import UnitRunner
 from tests.support.services.alert_servers import web_hook
@@ -163,7 +164,7 @@ def service(host: Host, story: Starts) -> None:
                 next(story)
         except (StopIteration, AssertionError) as end:
             failures.append(end)
-            raise KeyboardInterrupt("SIGTERM") from None
+            raise Terminated from None
 
     with mock.patch.object(SystemClock, "sleep", sleep):
         for _ in story:
@@ -236,7 +237,7 @@ def stopped_archive(host: Host) -> Iterator[str]:
 
 @contextmanager
 def killed_runs(host: Host) -> Iterator[str]:
-    with mock.patch("backstay.daemon.single_run.read_cluster", side_effect=KeyboardInterrupt("SIGTERM")):
+    with mock.patch("backstay.daemon.agent_run.read_cluster", side_effect=Terminated):
         yield ""
 
 

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from backstay.backups.agent.due import plans_of
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.objectives import Promised
-from backstay.backups.agent.scheduler import plans_of
 from backstay.backups.agent.status import ClusterStatus, is_current
 from backstay.backups.archive.status_files import ArchiveReport
 from backstay.policy.three_two_one import CopyStorage, missing

@@ -1,6 +1,6 @@
 """One run of the agent: it reads the cluster once and makes every backup that is due. It needs no identity.
 
-    decide    find the copies that are due; a place is asked for its newest backup if this host has no record of it
+    decide    find the copies that are `due`; a place is asked for its newest backup if this host has no record of it
     reach     ask the due places first: if none needs a backup, or none answers, the cluster is not read
     claim     if other hosts back up the cluster too, take the turn, or leave it to one of them
     read      read the source once, and close the connection to it before anything is sent
@@ -18,17 +18,17 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from datetime import datetime, timedelta
-from functools import partial
 from typing import Generic, TypeVar
 
 from backstay import errors
 from backstay.backups.agent.destination import CheckResult, Copy, OwnMaintenance, Stored, with_vanished_finding
+from backstay.backups.agent.due import OWN_REASONS, Triggers, due_backups, plans_of, timeout_of, working_copies
 from backstay.backups.agent.journal import CopyMemory, RunMemory
 from backstay.backups.agent.objectives import LEAST_PATIENCE, Promised
 from backstay.backups.agent.turns import DueBackup, Turns
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
-from backstay.policy.schedule import NextRun, Run, Why, allowance, exposure, next_run
+from backstay.policy.schedule import NextRun, Run, Why, allowance
 from backstay.repository.record.entries import STALE
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -37,8 +37,8 @@ from backstay.telemetry.log import describe_failure
 
 _log = logging.getLogger(__name__)
 Source = TypeVar("Source")
-_JOINS_EARLY = 10
-"""A copy that is due within a tenth of its interval gets its backup now, together with the others."""
+_CHECKS_EARLY = 10
+"""With a schedule, a check may come a tenth of its interval early, because runs start a little late."""
 _SAME_POINT = 20
 """If the newest backup is later than this host's own by more than a twentieth of the interval, another host made it."""
 _ROUNDS_WITHOUT_OWN = 4
@@ -132,6 +132,7 @@ class AgentPlan:
     unreachable: Mapping[str, errors.BackstayError]
     memory: RunMemory
     timeout: timedelta
+    triggers: Triggers
     turn_of: str = ""
 
     @property
@@ -143,8 +144,7 @@ class AgentPlan:
 class Agent(Generic[Source]):
     """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done.
 
-    `has_other_history` tells whether the running etcd has left the history of the last backups, which then do not count.
-    `has_other_keys` tells whether the last backup in a copy lacks a key that the host has now.
+    `find_triggers` looks for what has outdated the last backups in the named copies.
     `before_work` is called if a backup is due. The copies in `recheck` are checked after their backup, even if no check is due.
     """
 
@@ -156,8 +156,7 @@ class Agent(Generic[Source]):
         *,
         clock: Clock,
         workers: Workers,
-        has_other_history: Callable[[], bool] = lambda: False,
-        has_other_keys: Callable[[str], bool] = lambda _: False,
+        find_triggers: Callable[[Collection[str]], Triggers] = lambda _: Triggers(),
         before_work: Callable[[], None] = lambda: None,
         recheck: Collection[str] = (),
         turns: Turns | None = None,
@@ -165,37 +164,33 @@ class Agent(Generic[Source]):
         self._turns = turns or Turns(promised, (), workers)
         self._before_work = before_work
         self._recheck = recheck
-        self._has_other_history = has_other_history
-        self._has_other_keys = has_other_keys
+        self._find_triggers = find_triggers
         self._promised = promised
         self._copies = {copy.name: copy for copy in copies}
         self._open_source = open_source
         self._clock = clock
         self._workers = workers
 
-    def plan(self, memory: RunMemory) -> AgentPlan:
+    def plan(self, memory: RunMemory, *, at_once: bool = False) -> AgentPlan:
         """Find the copies that are due now. Changes nothing. If `memory` has no run for a place, the place is asked."""
         now = self._clock.now()
         memory, unreachable = self._ask_unknown_copies(memory, now)
-        plan = self._decide(memory, now, unreachable)
-        working = [name for name in self._copies if not memory.of(name).failures]  # the others have their own pace
-        urgent = dict.fromkeys(filter(self._has_other_keys, working), Why.KEYS)
-        if working and self._has_other_history():
-            urgent = dict.fromkeys(working, Why.HISTORY)
-        return replace(plan, due={**plan.due, **urgent}, timeout=self._promised.copy_timeout) if urgent else plan
+        triggers = Triggers(is_requested=at_once)
+        if not at_once and (working := working_copies(self._memory_of_copies(memory))):
+            triggers = self._find_triggers(working)
+        return self._decide(memory, triggers, now, unreachable)
 
     def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
         """Make every backup that is due. With `at_once`, every place gets a backup now and verifies its new ones."""
         began = self._clock.monotonic()
-        plan = self.plan(memory)
+        plan = self.plan(memory, at_once=at_once)
         outcomes: dict[str, CopyOutcome] = {}
-        if at_once or plan.due:
+        if plan.due:
             self._before_work()
         if at_once:
             unverified = {name: replace(plan.memory.of(name), checked=None) for name in self._copies}
-            due = dict.fromkeys(self._copies, Why.REQUESTED)
-            plan = replace(plan, due=due, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
-        elif plan.due and {Why.HISTORY, Why.KEYS}.isdisjoint(plan.due.values()):
+            plan = replace(plan, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
+        elif plan.due and OWN_REASONS.isdisjoint(plan.due.values()):
             plan, outcomes = self._ask_due_copies(plan)
         for name, why in plan.due.items():
             _log.info("a backup is due in %s: %s", name, why.value)
@@ -215,7 +210,7 @@ class Agent(Generic[Source]):
         for name in plan.due:
             remembered = _updated_memory(memory.of(name), outcomes.get(name), source_failure, taken, seconds)
             memory = memory.with_copy(name, remembered)
-        following = plans_of(self._promised, {name: memory.of(name) for name in self._copies}, self._clock.now())
+        following = plans_of(self._promised, self._memory_of_copies(memory), self._clock.now())
         return AgentReport(
             cluster=self._promised.cluster,
             started=plan.now,
@@ -256,29 +251,19 @@ class Agent(Generic[Source]):
             return defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
         return None
 
-    def _decide(self, memory: RunMemory, now: datetime, unreachable: Mapping[str, errors.BackstayError]) -> AgentPlan:
-        promised = self._promised
-        timeout = self._promised.copy_timeout
-        plans = plans_of(promised, {name: memory.of(name) for name in self._copies}, now)
-        due = {name: plan.why for name, plan in plans.items() if plan.due(now)}
-        until_due = min(
-            (plan.start - now for name, plan in plans.items() if name not in due), default=promised.interval
+    def _decide(
+        self, memory: RunMemory, triggers: Triggers, now: datetime, unreachable: Mapping[str, errors.BackstayError]
+    ) -> AgentPlan:
+        copies = self._memory_of_copies(memory)
+        plans = plans_of(self._promised, copies, now)
+        due = due_backups(self._promised, copies, triggers, now)
+        timeout = timeout_of(self._promised, plans, due, now)
+        return AgentPlan(
+            now=now, plans=plans, due=due, unreachable=unreachable, memory=memory, timeout=timeout, triggers=triggers
         )
-        if any(why is not Why.RETRY for why in due.values()) or (due and until_due < promised.interval / _JOINS_EARLY):
-            # Copies that are due soon join this run. Otherwise the cluster would be read once more for them.
-            joining = [name for name, plan in plans.items() if name not in due and self._joins(name, plan.start - now)]
-            due = {name: due.get(name, Why.INTERVAL) for name in self._copies if name in due or name in joining}
-        elif due:
-            # Waiting for a copy that failed before must not delay the others.
-            timeout = min(timeout, until_due)
-        return AgentPlan(now=now, plans=plans, due=due, unreachable=unreachable, memory=memory, timeout=timeout)
 
-    def _joins(self, name: str, until_due: timedelta) -> bool:
-        """Whether a copy that is due after the time `until_due` already gets its point in this run."""
-        if self._promised.schedule is not None:
-            return False
-        interval = self._promised.interval_of(name)
-        return interval <= self._promised.interval or until_due < interval / _JOINS_EARLY
+    def _memory_of_copies(self, memory: RunMemory) -> dict[str, CopyMemory]:
+        return {name: memory.of(name) for name in self._copies}
 
     def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
         """Ask the due places for their newest point.
@@ -300,7 +285,7 @@ class Agent(Generic[Source]):
                 _log.info("another host has made a backup in %s at %s", name, answer)
                 memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
         if memory is not plan.memory:
-            following = self._decide(memory, plan.now, plan.unreachable)
+            following = self._decide(memory, plan.triggers, plan.now, plan.unreachable)
             plan = replace(following, due={name: why for name, why in following.due.items() if name in plan.due})
         plan = self._take_turn(plan, newest, failed)
         return plan, {name: outcome for name, outcome in failed.items() if name in plan.due}
@@ -404,30 +389,10 @@ class Agent(Generic[Source]):
 
     def _is_check_due(self, memory: CopyMemory, now: datetime) -> bool:
         # If `checked` is in the future, the clock was wrong when it was stored.
-        early = timedelta(0) if self._promised.schedule is None else self._promised.check_every / _JOINS_EARLY
+        early = timedelta(0) if self._promised.schedule is None else self._promised.check_every / _CHECKS_EARLY
         return (
             memory.checked is None or memory.checked > now or now - memory.checked >= self._promised.check_every - early
         )
-
-
-def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime) -> Mapping[str, NextRun]:
-    """The time at which each copy is due."""
-    lost = [exposure(copy.runs, now) for copy in copies.values()]
-    is_fresh = any(age is not None and age <= promised.interval for age in lost)
-    timing = promised.timing
-    if is_fresh:
-        timing = replace(timing, longest_retry=min(promised.catch_up, promised.interval))
-    return {
-        name: next_run(
-            promised.every_of(name),
-            promised.rpo_of(name),
-            copy.runs,
-            now,
-            timing,
-            None if promised.schedule is None else partial(promised.scheduled, name),
-        )
-        for name, copy in copies.items()
-    }
 
 
 def _failed(name: str, problem: errors.BackstayError) -> CopyOutcome:

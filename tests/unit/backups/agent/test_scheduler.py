@@ -16,10 +16,11 @@ import pytest
 
 from backstay import errors
 from backstay.backups.agent.destination import CheckResult, CopyState, MaintenanceResult, Stored
+from backstay.backups.agent.due import plans_of
 from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory, decode, encode
 from backstay.backups.agent.maintainer import maintain
 from backstay.backups.agent.objectives import promised
-from backstay.backups.agent.scheduler import Agent, AgentReport, CopyOutcome, plans_of
+from backstay.backups.agent.scheduler import Agent, AgentReport, CopyOutcome
 from backstay.backups.create.live_snapshot import read_cluster
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus

@@ -14,8 +14,9 @@ from backstay.cli.commands.run.reports import show_plan, show_result
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import ask_password, connection_options
+from backstay.daemon.options import RunOptions
 from backstay.daemon.service import serve
-from backstay.daemon.single_run import RunOptions, SingleRun
+from backstay.daemon.single_run import load_run, run_once
 from backstay.errors import ExitStatus
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repositories import Access
@@ -147,12 +148,12 @@ def command(
         keep_log=invocation.current().log.keep,
     )
     if unit_failed:
-        return SingleRun(options, call.reporting).report_failed_unit()
+        return load_run(options, call.reporting).report_failed_unit()
     keep_small_blocks()
     if call.dry_run:
-        show_plan(call, SingleRun(options, call.reporting).plan())
+        show_plan(call, load_run(options, call.reporting).plan())
     elif once or tests or is_requested:
-        return SingleRun(options, call.reporting).work(partial(show_result, call))
+        return run_once(load_run(options, call.reporting), partial(show_result, call))
     else:
         serve(options, partial(show_result, call), call.reporting, call.clock)
     return ExitStatus.OK

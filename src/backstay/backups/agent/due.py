@@ -1,0 +1,104 @@
+"""Says in which copies a backup is due, and why. Pure: the caller has looked at the host and at etcd."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+
+from backstay.backups.agent.journal import CopyMemory
+from backstay.backups.agent.objectives import Promised
+from backstay.policy.schedule import NextRun, Why, exposure, next_run
+from backstay.runtime.quick_dataclass import dataclass
+
+OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS))
+"""For these reasons, a host makes the backup itself. Another host's backup has neither its files nor its comparison."""
+
+_JOINS_EARLY = 10
+"""A copy that is due within a tenth of its interval gets its backup now, together with the others."""
+
+
+@dataclass(frozen=True, slots=True)
+class Triggers:
+    """What makes a backup due before its time."""
+
+    is_requested: bool = False
+    has_other_history: bool = False
+    """Whether the running etcd has left the history of the last backups, which then do not count."""
+    changed_keys: Collection[str] = ()
+    """The copies whose last backup lacks a key that the host has now."""
+
+
+def due_backups(
+    promised: Promised, copies: Mapping[str, CopyMemory], triggers: Triggers, now: datetime
+) -> dict[str, Why]:
+    """The copies that need a backup now, each with the most urgent reason."""
+    if triggers.is_requested:
+        return dict.fromkeys(copies, Why.REQUESTED)
+    due = _due_by_time(promised, plans_of(promised, copies, now), now)
+    for name in working_copies(copies):
+        if triggers.has_other_history:
+            due[name] = Why.HISTORY
+        elif name in triggers.changed_keys:
+            due[name] = Why.KEYS
+    return due
+
+
+def working_copies(copies: Mapping[str, CopyMemory]) -> list[str]:
+    """The copies whose last backup has not failed. The others keep their pause: a trigger lasts until a backup succeeds."""
+    return [name for name, copy in copies.items() if not copy.failures]
+
+
+def timeout_of(promised: Promised, plans: Mapping[str, NextRun], due: Mapping[str, Why], now: datetime) -> timedelta:
+    """How long a run waits for the `due` copies. Those that have failed before must not delay the others."""
+    if _is_mere_retry(promised, plans, due, now):
+        return min(promised.copy_timeout, _until_others(promised, plans, due, now))
+    return promised.copy_timeout
+
+
+def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime) -> Mapping[str, NextRun]:
+    """The time at which each copy is due."""
+    lost = [exposure(copy.runs, now) for copy in copies.values()]
+    is_fresh = any(age is not None and age <= promised.interval for age in lost)
+    timing = promised.timing
+    if is_fresh:
+        timing = replace(timing, longest_retry=min(promised.catch_up, promised.interval))
+    return {
+        name: next_run(
+            promised.every_of(name),
+            promised.rpo_of(name),
+            copy.runs,
+            now,
+            timing,
+            None if promised.schedule is None else partial(promised.scheduled, name),
+        )
+        for name, copy in copies.items()
+    }
+
+
+def _due_by_time(promised: Promised, plans: Mapping[str, NextRun], now: datetime) -> dict[str, Why]:
+    due = {name: plan.why for name, plan in plans.items() if plan.due(now)}
+    if not due or _is_mere_retry(promised, plans, due, now):
+        return due
+    # Copies that are due soon join this run. Otherwise the cluster would be read once more for them.
+    served = (name for name, plan in plans.items() if name in due or _joins(promised, name, plan.start - now))
+    return {name: due.get(name, Why.INTERVAL) for name in served}
+
+
+def _is_mere_retry(promised: Promised, plans: Mapping[str, NextRun], due: Mapping[str, Why], now: datetime) -> bool:
+    """Whether only failed copies are due, and no other one will be soon."""
+    is_other_near = _until_others(promised, plans, due, now) < promised.interval / _JOINS_EARLY
+    return set(due.values()) == {Why.RETRY} and not is_other_near
+
+
+def _until_others(promised: Promised, plans: Mapping[str, NextRun], due: Collection[str], now: datetime) -> timedelta:
+    return min((plan.start - now for name, plan in plans.items() if name not in due), default=promised.interval)
+
+
+def _joins(promised: Promised, name: str, until_due: timedelta) -> bool:
+    """Whether a copy that is due after the time `until_due` already gets its backup in this run."""
+    if promised.schedule is not None:
+        return False
+    interval = promised.interval_of(name)
+    return interval <= promised.interval or until_due < interval / _JOINS_EARLY

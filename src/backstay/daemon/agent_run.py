@@ -1,0 +1,241 @@
+"""The run of an agent, which makes the backups. It needs no key that decrypts them."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay.backups.agent.alerts import read_etcd_health, sent_alerts
+from backstay.backups.agent.due import Triggers
+from backstay.backups.agent.journal import RunMemory
+from backstay.backups.agent.metrics import (
+    AGENT,
+    LAST_SUCCESS,
+    etcd_samples,
+    exposition,
+    trouble_samples,
+)
+from backstay.backups.agent.own_maintenance import expecting_drills, is_due, maintain_own
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
+from backstay.backups.agent.stalled_archives import stalled_archives
+from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
+from backstay.backups.agent.turns import Turns
+from backstay.backups.archive.status_files import read_reports
+from backstay.backups.assessment.checks import changed_keys
+from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
+from backstay.config.model import Configuration
+from backstay.daemon.alerts import Alerts, archive_alarm
+from backstay.daemon.archive_threads import Archives
+from backstay.daemon.base_run import BaseRun
+from backstay.daemon.etcd_watch import EtcdWatch
+from backstay.daemon.options import RunOptions, RunResult
+from backstay.daemon.verdict import RunVerdict
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.connection_options import ConnectionSettings, password_required
+from backstay.resolve.destinations import ConfiguredCopy
+from backstay.resolve.recovery.login import configured_connection
+from backstay.resolve.running_history import has_other_history
+from backstay.runtime.workers import ThreadedWorkers, outcome
+from backstay.telemetry import Reporter
+
+if TYPE_CHECKING:
+    from backstay.backups.restore.restore import RestoredPoint
+
+
+class AgentRun(BaseRun):
+    """The phases that `single_run` puts in order."""
+
+    role = AGENT
+
+    def __init__(self, options: RunOptions, file: Path, configuration: Configuration, reporter: Reporter) -> None:
+        super().__init__(options, file, configuration, reporter)
+        self._verdict = RunVerdict(self._cluster, self._promise, file, self._state, self._alerts)
+        self._restored: RestoredPoint | None = None
+        self._previous_backup: datetime | None = None
+        self._alerts_in_heartbeat: list[str] | None = None
+
+    def plan(self) -> AgentPlan:
+        """The backups that are due. Changes nothing."""
+        return self._agent().plan(self._memory)
+
+    def back_up(self) -> AgentReport:
+        """Make the backups that are due, unless it is another host's turn, and remember them."""
+        before = self._memory
+        self._previous_backup = _newest_backup(before)
+        at_once = self._options.is_manual or self._journal.is_requested
+        drilled = expecting_drills(self._promise, self._cluster.places, before, self._clock.now(), at_once=at_once)
+        report = self._agent(self._turns, drilled).run(before, at_once=at_once)
+        self._save_memory(report.memory, before)
+        self._journal.clear_request()
+        return report
+
+    def alert_about_backups(self, report: AgentReport) -> None:
+        """Tell about failed and missed backups, lost data and silent hosts, unless another host has done so."""
+        self._read_heartbeats(copy.name for copy in report.outcomes if copy.failure is None)
+        self._alerts.tell_backups(report, self._missed_since(report.started))
+        shared = [name for name in self._cluster.places if self._turns.is_shared(name)]
+        self._alerts.tell_silent_hosts(self._turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
+
+    def put_heartbeats(self, report: AgentReport) -> None:
+        """Tell the other hosts about this run and its alerts, unless they know all of that."""
+        sent = sent_alerts(self._state, self._cluster.name)
+        if report.turn_of or sent == self._alerts_in_heartbeat:
+            return
+        # Nobody may expect the next run of a person, or of a pod, which can start on any node.
+        is_pod = "KUBERNETES_SERVICE_HOST" in self._access.environment
+        is_regular = not (self._options.is_manual or is_pod)
+        self._turns.put_heartbeats(report.memory, sent, self._clock.now(), may_join=is_regular)
+        self._alerts_in_heartbeat = sent
+
+    def drill_and_delete(self, report: AgentReport) -> AgentReport:
+        """With `maintain = true`, drill the new backups and delete expired ones. Returns `report` with the results."""
+        if not self._promise.maintains or not any(map(is_due, report.outcomes)):
+            return report
+        # From here on, a killed run has made its backups, and is a trouble of the checks.
+        self._alerts.expect_maintenance(report)
+        self._journal.end_attempt(self.role)
+        maintained = maintain_own(self._promise, _repositories(self._copies_with_drill()), report, self._clock)
+        self._save_memory(maintained.memory, before=report.memory)
+        return maintained
+
+    def alert_about_checks(self, report: AgentReport) -> None:
+        """Tell about failed verifications, drills and deletions, and about what the new backups lack."""
+        self._alerts.tell_results(report, self._promise)
+
+    def renew_verdict(self, report: AgentReport) -> None:
+        """Reach the verdict that `status` shows, and tell the troubles that no other alert covers."""
+        self._journal.end_attempt(self.role)  # the work is done and reported, even if the run is killed now
+        ask_other_hosts = functools.partial(self._read_heartbeats, self._cluster.places)
+        renew = functools.partial(self._verdict.renew, report, self._wiring, self._clock.now(), ask_other_hosts)
+        with self._as_warning("the state of the backups could not be checked: "):
+            if problem := outcome(renew):
+                raise problem
+
+    def keep_archives(self, archives: Archives | None) -> None:
+        """Start the `archives` of a service, and tell if the archive has stopped, whichever process keeps it."""
+        if not self._promise.has_archive:
+            self._alerts.end_archive_troubles()
+            return
+        name = self._cluster.name
+        copies = _repositories(self._copies)
+        if archives is not None:
+            tell = archive_alarm(self._configuration, name, self._access, self._reporter)
+            archives.keep(name, copies, self._reach, self._state, tell)
+        self._alerts.tell_stalled_archive(lambda: stalled_archives(self._state, name, copies, self._clock.now()))
+
+    def result(self, report: AgentReport) -> RunResult:
+        """What the command shows."""
+        return RunResult(report=report, role=self.role, restored=self._restored, status=self._status_of(report))
+
+    def watch_etcd(self) -> None:
+        """Look at the health of etcd, if it is time. This never asks for a password."""
+        begun = self._clock.monotonic()
+        root = host_root(self._access.environment)
+        watch = EtcdWatch(
+            cluster=self._cluster,
+            reach=lambda: reach(password_required(self._connection()), root=root).options,
+            state=self._state,
+            root=root,
+            alerts=Alerts(self._configuration, self._cluster.name, self._access, self._reporter),
+            clock=self._clock,
+        )
+        watch.keep(at_once=self._options.is_manual, is_outage_told=bool(self._memory.source_problem))
+        self.watch_seconds = self._clock.monotonic() - begun
+
+    def publish_metrics(self) -> None:
+        name = self._cluster.name
+        measured = self._samples(read_reports(self._state, name))
+        measured += trouble_samples(name, self._verdict.trouble_labels(self._memory))
+        measured += etcd_samples(name, read_etcd_health(self._state, name) if self._cluster.watch else None)
+        if file := self._metrics_file():
+            self._write_metrics(file, exposition(measured))
+        # The gateway must keep the time of a last backup that this run does not know.
+        known = sum(sample.metric is LAST_SUCCESS for sample in measured)
+        self._push_metrics(measured, replaces_group=known == len(self._cluster.places))
+
+    def _report_killed_run(self) -> None:
+        if began := self._journal.unfinished_attempt(self.role):
+            self._verdict.note_killed_run(began)
+        super()._report_killed_run()
+
+    def _finish_failed_run(self) -> None:
+        self.watch_etcd()
+        super()._finish_failed_run()
+
+    @functools.cached_property
+    def _copies(self) -> list[ConfiguredCopy]:
+        return self._wiring.copies(self._cluster, self._promise)
+
+    @functools.cached_property
+    def _turns(self) -> Turns:
+        troubled = troubled_copies(self._state, self._cluster.name, self._cluster.places)
+        return Turns(self._promise, _repositories(self._copies), ThreadedWorkers(), troubled)
+
+    def _agent(self, turns: Turns | None = None, drilled: Collection[str] = ()) -> Agent[ReadCluster]:
+        """The maker of the backups. The copies in `drilled` leave the reading of their new backup to the drill."""
+        connect = functools.cache(self._reach)
+        return Agent(
+            self._promise,
+            [_expecting_drill(copy) if copy.name in drilled else copy for copy in self._copies],
+            lambda: self._read_cluster(connect()),
+            clock=self._clock,
+            workers=ThreadedWorkers(),
+            find_triggers=lambda names: self._find_triggers(names, connect),
+            before_work=lambda: self._journal.begin_attempt(self.role, self._clock.now()),
+            recheck=copies_to_recheck(self._state, self._cluster.name),
+            turns=turns,
+        )
+
+    def _find_triggers(self, names: Collection[str], connect: Callable[[], ConnectionOptions]) -> Triggers:
+        """Look at the host and at etcd for what has outdated the last backups in these copies."""
+        return Triggers(
+            changed_keys=[copy.name for copy in self._copies if copy.name in names and changed_keys(copy.settings)],
+            has_other_history=has_other_history(self._state, self._cluster.name, connect),
+        )
+
+    def _connection(self) -> ConnectionSettings:
+        return configured_connection(self._cluster, self._options.connection, self._access.environment)
+
+    def _reach(self) -> ConnectionOptions:
+        return reach(self._options.ask_password(self._connection()), root=host_root(self._access.environment)).options
+
+    @contextmanager
+    def _read_cluster(self, options: ConnectionOptions) -> Iterator[ReadCluster]:
+        tools = self._wiring.tools
+        progress = self._reporter.watch()
+        is_named = self._options.connection.names_etcd
+        with read_cluster(options, tools.spill, clock=tools.clock, progress=progress, is_named=is_named) as source:
+            if self._options.is_test:
+                from backstay.backups.agent.restore_test import restore_as_test
+
+                self._restored = restore_as_test(source, tools)
+            yield source
+
+    def _read_heartbeats(self, copies: Iterable[str]) -> None:
+        """Learn which alerts the other hosts have sent."""
+        self._turns.read(copies)
+        self._alerts.sent_elsewhere = self._turns.alerts_of_others(self._clock.now())
+
+    def _missed_since(self, now: datetime) -> datetime | None:
+        """The time of the previous backup, if it is so old that at least one later backup was missed."""
+        last = self._previous_backup
+        return last if last is not None and now - last > self._promise.rpo + self._promise.interval / 2 else None
+
+
+def _repositories(copies: Iterable[ConfiguredCopy]) -> list[RepositoryCopy]:
+    return [copy for copy in copies if isinstance(copy, RepositoryCopy)]
+
+
+def _expecting_drill(copy: ConfiguredCopy) -> ConfiguredCopy:
+    return replace(copy, expects_drill=True) if isinstance(copy, RepositoryCopy) else copy
+
+
+def _newest_backup(memory: RunMemory) -> datetime | None:
+    return max((copy.last_good.started for copy in memory.copies.values() if copy.last_good), default=None)

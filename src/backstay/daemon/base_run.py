@@ -1,0 +1,224 @@
+"""What the runs of an agent and of a maintainer share: the lock, the reports of failed runs, and the export of metrics."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+from abc import ABC, abstractmethod
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import ClassVar
+
+from backstay import errors
+from backstay.backups.agent.journal import RunJournal, RunMemory
+from backstay.backups.agent.maintainer import MaintenanceReport
+from backstay.backups.agent.metrics import (
+    MAINTAINER,
+    Sample,
+    exposition,
+    samples,
+)
+from backstay.backups.agent.metrics_export import push, write_textfile
+from backstay.backups.agent.repository_destination import Tools
+from backstay.backups.agent.scheduler import AgentReport
+from backstay.backups.archive.status_files import ArchiveReport
+from backstay.backups.deploy.deployment import metrics_name
+from backstay.backups.restore.drill import DrillReport
+from backstay.backups.restore.drill_backup import drill_point
+from backstay.backups.restore.verify import Drill
+from backstay.config.model import Cluster, Configuration
+from backstay.config.objectives import promise_of
+from backstay.daemon.alerts import Alerts
+from backstay.daemon.options import RunOptions
+from backstay.daemon.signing_keys import signing_keys
+from backstay.durable import LocalDisk, remove_leftovers
+from backstay.durable.state_directory import StateDirectory
+from backstay.errors import ExitStatus
+from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
+from backstay.resolve.etcd_program import etcd_for_drills
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.secured_history import remove_expired
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.signals import Terminated
+from backstay.telemetry import Reporter
+
+_FIRST_OF_SYSTEMD = 200
+"""From this exit status on, systemd could not start the program (systemd.exec(5))."""
+
+
+class BaseRun(ABC):
+    """One run for one cluster of the `configuration` in `file`."""
+
+    role: ClassVar[str]
+
+    def __init__(self, options: RunOptions, file: Path, configuration: Configuration, reporter: Reporter) -> None:
+        self._options = options
+        self._configuration = configuration
+        self._reporter = reporter
+        self._clock = SystemClock()
+        self._cluster = named_cluster(configuration, options.cluster, file)
+        self._access = options.access.of(configuration)
+        self._state = self._access.state_directory
+        if not options.is_dry_run:
+            options.keep_log(self._state, "run")
+        self._alerts = Alerts(configuration, self._cluster.name, self._access, reporter, is_silent=options.is_dry_run)
+        self._journal = RunJournal(self._state, self._cluster.name, LocalDisk(), self._cluster.places)
+        self._promise = promised_to(self._cluster, options.scale)
+        self._memory = self._journal.load()
+        self._has_warned = False
+        self.watch_seconds = 0.0
+        """How long the look at etcd has taken. A service shortens its pause by that."""
+
+    @contextmanager
+    def reporting_errors(self) -> Iterator[None]:
+        """Send an alert about an error that ends the block, and then show that trouble in the metrics."""
+        try:
+            with self._alerts.guarding():
+                yield
+        except errors.BackstayError as problem:
+            if problem.kind is not errors.RUN_AT_WORK:
+                self._finish_failed_run()
+            raise
+
+    @contextmanager
+    def attempt(self) -> Iterator[None]:
+        """Hold the lock, and first deal with what a killed run has left. Raises `RUN_AT_WORK`."""
+        progress = self._wiring.tools.progress
+        with self._lock(waits=self._options.is_test):
+            # Before any work, because this run may be killed at the same step.
+            self._report_killed_run()
+            is_terminated = False
+            try:
+                self._remove_leftovers()
+                yield
+            except Terminated:
+                # The run took too long, so its attempt stays for the next one to report. Ctrl-C is a person's decision.
+                is_terminated = True
+                raise
+            finally:
+                if not is_terminated:
+                    self._journal.end_attempt(self.role)
+                progress.finish()
+
+    def report_failed_unit(self) -> ExitStatus:
+        """Send the alert about a failed unit, unless its run has sent one. Variables describe the failure."""
+        result = self._access.environment.get("SERVICE_RESULT", "unknown")
+        status = self._access.environment.get("EXIT_STATUS", "")
+        if result == "success":  # the next run has begun, and reports a killed one itself
+            return ExitStatus.OK
+        if result == "exit-code" and status.isdecimal() and ExitStatus.USAGE <= int(status) < _FIRST_OF_SYSTEMD:
+            return ExitStatus.OK
+        with self._lock():
+            has_crashed = status == "1" and self._alerts.has_sent_error
+            if not self._alerts.tell_killed_run(self._journal.unfinished_attempt(self.role)) and not has_crashed:
+                self._alerts.tell_failed_unit(
+                    f"the unit has failed with the result `{result}`, status {status or 'unknown'}"
+                )
+        self.publish_metrics()
+        return self._alerts.status
+
+    def exit_status(self, report: AgentReport | MaintenanceReport) -> ExitStatus:
+        """The status of the work. If that has succeeded, an alert that could not be sent is a warning."""
+        status = self._status_of(report)
+        return self._alerts.status if status is ExitStatus.OK else status
+
+    @abstractmethod
+    def publish_metrics(self) -> None:
+        """Write the metrics file, and push to the Pushgateway. A failure is only a warning."""
+
+    def _status_of(self, report: AgentReport | MaintenanceReport) -> ExitStatus:
+        if report.exit_status is ExitStatus.OK and self._has_warned:
+            return ExitStatus.WARNINGS
+        return report.exit_status
+
+    @contextmanager
+    def _lock(self, *, waits: bool = False) -> Iterator[None]:
+        with self._journal.lock(is_maintainer=self.role == MAINTAINER, waits=waits):
+            self._memory = self._journal.load()  # the last holder of the lock may have changed it
+            yield
+
+    def _report_killed_run(self) -> None:
+        began = self._journal.unfinished_attempt(self.role)
+        self._alerts.tell_killed_run(began)
+        if began is not None:
+            self.publish_metrics()
+
+    def _finish_failed_run(self) -> None:
+        self.publish_metrics()
+
+    def _remove_leftovers(self) -> None:
+        with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
+            remove_leftovers(self._wiring.tools.spill)
+        remove_expired(StateDirectory(self._state).kube_restore)
+
+    @functools.cached_property
+    def _wiring(self) -> Wiring:
+        keys = signing_keys(self._options.signing_keys, self._access.environment)
+        return replace(Wiring.of(self._access, self._reporter, self._options.scratch), keys=keys)
+
+    def _copies_with_drill(self) -> list[ConfiguredCopy]:
+        tools = self._wiring.tools
+        drill = _drill_with(self._options.etcd, self._cluster, self._access, tools)
+        return replace(self._wiring, tools=replace(tools, drill=drill)).copies(self._cluster, self._promise)
+
+    def _save_memory(self, memory: RunMemory, before: RunMemory) -> None:
+        self._memory = memory
+        with self._as_warning("the results of this run could not be saved in the state directory of this host: "):
+            self._memory = self._journal.save(memory, before)
+
+    def _samples(self, archives: Mapping[str, ArchiveReport]) -> list[Sample]:
+        storages = {copy.name: copy.place for copy in promise_of(self._cluster).copies}
+        return list(samples(self._promise, storages, self._memory, self._clock.now(), self.role, archives))
+
+    def _metrics_file(self) -> Path | None:
+        directory = self._configuration.metrics_dir
+        if self._options.metrics_file is None and directory is not None:
+            return directory / metrics_name(self._cluster.name, is_maintainer=self.role == MAINTAINER)
+        return self._options.metrics_file
+
+    def _write_metrics(self, file: Path, text: str) -> None:
+        with self._as_warning():
+            write_textfile(LocalDisk(), file, text)
+
+    def _push_metrics(self, measured: Sequence[Sample], *, replaces_group: bool) -> None:
+        if gateway := self._options.push_to or self._configuration.push_to:
+            group = (("cluster", self._cluster.name), ("role", self.role))
+            with self._as_warning():
+                push(gateway, group, exposition(measured), replace=replaces_group)
+
+    @contextmanager
+    def _as_warning(self, introduction: str = "") -> Iterator[None]:
+        """For the steps after the backups, which exist even if the step fails."""
+        try:
+            yield
+        except errors.BackstayError as problem:
+            self._reporter.warn(f"{introduction}{problem}", code=problem.kind.code)
+            self._has_warned = True
+
+
+def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tools) -> Drill | None:
+    """The function that drills a backup with a real etcd; None if no etcd program was found.
+
+    If the program `etcd` does not work, the drill fails.
+    """
+    if etcd is None and etcd_for_drills(None, access.environment) is None:
+        return None
+    served: dict[Hashable, DrillReport] = {}
+    # The agent runs for months, and an upgrade replaces etcd's image. So each drill looks for the program again.
+    return lambda point: drill_point(
+        point,
+        etcd_for_drills(etcd, access.environment),
+        scratch=tools.spill,
+        user=cluster.user,
+        password=access.environment.get("BACKSTAY_PASSWORD", "") if cluster.user else "",
+        disk=LocalDisk(),
+        clock=SystemClock(),
+        entropy=os.urandom,
+        progress=tools.progress,
+        state_directory=access.state_directory,
+        served=served,
+    )

@@ -1,0 +1,81 @@
+"""The run of a maintainer, which has a key that decrypts backups. It tests, merges and deletes them, and makes none."""
+
+from __future__ import annotations
+
+from backstay import errors
+from backstay.backups.agent.alerts import MAINTENANCE, open_problems
+from backstay.backups.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
+from backstay.backups.agent.metrics import (
+    MAINTAINER,
+    exposition,
+    trouble_samples,
+)
+from backstay.backups.agent.metrics_export import series_beside
+from backstay.daemon.base_run import BaseRun
+from backstay.daemon.options import RunResult
+from backstay.resolve.etcd_program import etcd_for_drills
+from backstay.resolve.repositories import Access
+from backstay.telemetry import Reporter
+
+
+class MaintainerRun(BaseRun):
+    """The phases that `single_run` puts in order."""
+
+    role = MAINTAINER
+
+    def plan(self) -> dict[str, bool]:
+        """For each copy, whether the run would rebuild its newest backup."""
+        self.check_options()
+        now = self._clock.now()
+        return {name: wants_rebuild(self._promise, self._memory.of(name), now) for name in self._cluster.places}
+
+    def check_options(self) -> None:
+        """Refuse an invalid identity, and the options that ask for a backup."""
+        self._access.identities()
+        if self._options.is_manual:
+            option = "--test" if self._options.is_test else "--now"
+            raise errors.USAGE.error(
+                f"{option} cannot be used with an identity (private key)",
+                where=option,
+                why=f"{option} makes a backup, but with an identity, `run` only tests, merges and deletes existing backups",
+                next_step="leave out --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
+            )
+        _tell_role(self._access, self._reporter)
+
+    def maintain(self) -> MaintenanceReport:
+        """Verify, drill, merge and delete in every copy."""
+        if self._options.etcd is not None:
+            etcd_for_drills(self._options.etcd, self._access.environment)  # refuse a wrong --etcd at once
+        self._journal.begin_attempt(self.role, self._clock.now())
+        report = maintain(self._promise, self._copies_with_drill(), self._memory, clock=self._clock)
+        self._save_memory(report.memory, before=self._memory)
+        return report
+
+    def alert_about_checks(self, report: MaintenanceReport) -> None:
+        """Tell what the maintenance has found, or could not do."""
+        self._alerts.tell_maintenance(report)
+
+    def result(self, report: MaintenanceReport) -> RunResult:
+        """What the command shows."""
+        return RunResult(report=report, role=self.role, restored=None, status=self._status_of(report))
+
+    def publish_metrics(self) -> None:
+        # A maintainer reaches no verdict. That of the agent has what it finds in the repositories.
+        problems = open_problems(self._state, self._cluster.name, (MAINTENANCE,))
+        measured = self._samples(archives={})
+        measured += trouble_samples(self._cluster.name, ((problem.copy, problem.code) for problem in problems))
+        if file := self._metrics_file():
+            # The agent runs more often, so its numbers are newer where both have a series.
+            self._write_metrics(file, exposition(measured, without=series_beside(file)))
+        # A maintainer may never know a last backup. Its group must be replaced, or a trouble would never end.
+        self._push_metrics(measured, replaces_group=True)
+
+
+def _tell_role(access: Access, reporter: Reporter) -> None:
+    """Tell that a run makes no backup because of a variable, which may have been set for another command."""
+    names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
+    if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
+        reporter.note(
+            f"{given} is set, so `run` makes no backups: with a key that decrypts backups, it only tests, merges and deletes "
+            "existing backups"
+        )

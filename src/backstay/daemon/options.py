@@ -1,0 +1,58 @@
+"""What the command line gives to a run, and what it gets back."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay.backups.agent.maintainer import MaintenanceReport
+from backstay.backups.agent.scheduler import AgentReport
+from backstay.errors import ExitStatus
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.repositories import Access
+
+if TYPE_CHECKING:
+    from backstay.backups.restore.restore import RestoredPoint
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunOptions:
+    """The options of `backstay run`."""
+
+    cluster: str
+    connection: ConnectionSettings
+    access: Access
+    signing_keys: tuple[Path, ...]
+    scratch: Path | None
+    metrics_file: Path | None
+    push_to: str
+    etcd: Path | None
+    scale: float
+    is_test: bool
+    is_requested: bool
+    is_dry_run: bool
+    ask_password: Callable[[ConnectionSettings], ConnectionSettings]
+    keep_log: Callable[[Path, str], None]
+    """Begins a log file in the state directory, which is known only once backstay.toml has been read."""
+
+    @property
+    def is_manual(self) -> bool:
+        """Whether a person has asked for this run, with --now or --test."""
+        return self.is_test or self.is_requested
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunResult:
+    """What a run has done. `restored` is the restore of `run --test`."""
+
+    report: AgentReport | MaintenanceReport
+    role: str
+    restored: RestoredPoint | None
+    status: ExitStatus
+
+    @property
+    def has_worked(self) -> bool:
+        """Whether anything was due."""
+        return not isinstance(self.report, AgentReport) or bool(self.report.due)

@@ -1,0 +1,16 @@
+"""The exceptions by which signals end a command, so that every `with` and `finally` cleans up."""
+
+from __future__ import annotations
+
+import signal
+from types import FrameType
+
+
+class Terminated(KeyboardInterrupt):
+    """SIGTERM, with which systemd and Kubernetes stop a service, or end a job that takes too long."""
+
+
+def raise_interruption(number: int, frame: FrameType | None) -> None:
+    """A signal handler that treats its signal like Ctrl-C."""
+    interruption = Terminated if number == signal.SIGTERM else KeyboardInterrupt
+    raise interruption(signal.Signals(number).name)
