@@ -15,8 +15,9 @@ import yaml
 import backstay
 from backstay.backups.companions.paths import LAYOUTS
 from backstay.cli.app import run
-from backstay.config import sections
+from backstay.config import read
 from tests.support.harness import peers
+from tools import chart_schema
 from tools.chart import CHART, pack_chart
 
 ETCD = """
@@ -278,12 +279,22 @@ def test_typing_errors_are_refused_and_named(values: dict[str, Any], said: str, 
     assert said in done.stderr
 
 
-def test_the_schema_has_every_key_of_the_configuration() -> None:
-    known = json.loads((CHART / "values.schema.json").read_text())["definitions"]
-    assert known["configuration"]["properties"].keys() == set(sections._SECTIONS)
-    assert known["tier"]["properties"].keys() == sections._TIER.keys()
-    assert known["repository"]["properties"].keys() == sections._REPOSITORY.keys()
-    assert known["cluster"]["properties"].keys() == set(sections._CLUSTER_KEYS)
+def test_the_schema_is_generated_from_the_settings() -> None:
+    assert chart_schema.FILE.read_text() == chart_schema.render(), "run `python -m tools.chart_schema`"
+
+
+def test_the_chart_takes_the_other_forms_of_a_value_too(package: Path) -> None:
+    written = tomllib.loads(KUBEADM)
+    written["alert"] = ["https://one.example/hook", "ops@example.org"]
+    written["tiers"] = {
+        "words": {"like": "production", "keep": "30 days", "rto": "1h30m", "archive": "weekly"},
+        "rules": {"like": "production", "keep": ["1h:2d", "1d:30d"], "rto": "PT15M"},
+        "rule": {"like": "production", "keep": "1d:30d"},
+    }
+    made = objects(package, {"configuration": written})
+    (settings,) = (each["data"]["backstay.toml"] for each in made.values() if each["kind"] == "ConfigMap")
+    assert tomllib.loads(settings) == written
+    assert read(settings.encode()).mistakes == ()
 
 
 def test_every_value_is_explained_and_checked() -> None:

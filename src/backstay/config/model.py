@@ -1,24 +1,20 @@
-"""The contents of `backstay.toml` as typed values, which `parser` has checked."""
+"""The contents of `backstay.toml` as typed values, which `parser` has checked. A field declares its setting."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import field
 from datetime import timedelta
-from enum import Enum
 from pathlib import Path
 
+from backstay.config import values
+from backstay.config.settings import setting
+from backstay.config.values import Form as Form
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Policy
 from backstay.policy.tiers import Tier, retention_of
 from backstay.runtime.quick_dataclass import dataclass
-
-
-class Form(Enum):
-    """The form of a copy: a repository of backstay, or plain snapshot files."""
-
-    REPOSITORY = "repository"
-    PLAIN = "plain"
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,15 +29,15 @@ class RepositoryEntry:
     """
 
     name: str
-    location: str
-    form: Form = Form.REPOSITORY
-    site: str = ""
-    recipients: tuple[str, ...] = ()
-    identity: Path | None = None
-    every: Period | None = None
-    keep: Period | None = None
-    lock: bool = False
-    requires_copy: bool = False
+    location: str = field(metadata=setting(values.location))
+    form: Form = field(default=Form.REPOSITORY, metadata=setting(values.form))
+    site: str = field(default="", metadata=setting(values.site))
+    recipients: tuple[str, ...] = field(default=(), metadata=setting(values.recipients))
+    identity: Path | None = field(default=None, metadata=setting(values.identity))
+    every: Period | None = field(default=None, metadata=setting(values.period))
+    keep: Period | None = field(default=None, metadata=setting(values.period))
+    lock: bool = field(default=False, metadata=setting(values.flag))
+    requires_copy: bool = field(default=False, metadata=setting(values.flag))
 
     def keeps(self, tier: Tier) -> Period:
         """How long this place keeps backups of a cluster with this tier."""
@@ -61,23 +57,23 @@ class Cluster:
     """
 
     name: str
-    endpoints: tuple[str, ...]
-    tier: Tier
-    repositories: tuple[RepositoryEntry, ...]
-    cacert: Path | None = None
-    cert: Path | None = None
-    key: Path | None = None
-    user: str = ""
-    site: str = ""
-    companions: tuple[str, ...] = ()
-    companion_recipients: tuple[str, ...] = ()
-    maintain: bool = False
-    max_key_loss: float = MAX_KEY_LOSS
-    keys_elsewhere: bool = False
+    endpoints: tuple[str, ...] = field(metadata=setting(values.endpoints))
+    tier: Tier = field(metadata=setting(values.tier))
+    repositories: tuple[RepositoryEntry, ...] = field(metadata=setting(values.repositories))
+    cacert: Path | None = field(default=None, metadata=setting(values.path))
+    cert: Path | None = field(default=None, metadata=setting(values.path))
+    key: Path | None = field(default=None, metadata=setting(values.path))
+    user: str = field(default="", metadata=setting(values.user))
+    site: str = field(default="", metadata=setting(values.site))
+    companions: tuple[str, ...] = field(default=(), metadata=setting(values.companions))
+    companion_recipients: tuple[str, ...] = field(default=(), metadata=setting(values.companion_recipients))
+    maintain: bool = field(default=False, metadata=setting(values.flag))
+    max_key_loss: float = field(default=MAX_KEY_LOSS, metadata=setting(values.share))
+    keys_elsewhere: bool = field(default=False, metadata=setting(values.flag))
     """Whether a person keeps the keys of the cluster outside the backups."""
-    given_up: tuple[str, ...] = ()
+    given_up: tuple[str, ...] = field(default=(), metadata=setting(values.given_up))
     """The keys of etcd whose values need not decrypt, and the files that a backup need not have."""
-    watch: bool = True
+    watch: bool = field(default=True, metadata=setting(values.flag))
     """Whether `run` also watches the health of etcd."""
 
     @property
@@ -107,13 +103,13 @@ class Configuration:
     clusters: Mapping[str, Cluster]
     repositories: Mapping[str, RepositoryEntry]
     tiers: Mapping[str, Tier]
-    state_dir: Path | None = None
-    limit_upload: int | None = None
-    limit_download: int | None = None
-    alert: str | tuple[str, ...] = ""
-    metrics_dir: Path | None = None
+    state_dir: Path | None = field(default=None, metadata=setting(values.state_directory))
+    limit_upload: int | None = field(default=None, metadata=setting(values.rate))
+    limit_download: int | None = field(default=None, metadata=setting(values.rate))
+    alert: str | tuple[str, ...] = field(default="", metadata=setting(values.alert))
+    metrics_dir: Path | None = field(default=None, metadata=setting(values.metrics_directory))
     """The directory in which node_exporter looks for metrics."""
-    push_to: str = ""
+    push_to: str = field(default="", metadata=setting(values.pushgateway))
     """The address of a Pushgateway."""
 
     @property

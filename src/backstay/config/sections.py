@@ -1,12 +1,5 @@
 """The tables of `backstay.toml`, read into a `Configuration`.
 
-    [tiers.payments]               a tier of your own: like (a built-in tier), every or schedule, keep or keep_daily, ... (`tiers`)
-    state_dir = "/..."             the state directory; limit_upload, limit_download: KiB per second
-    alert = "ops@example.org"      who is told when backups fail
-    metrics_dir = "/..."           where node_exporter looks for metrics; push_to: a Pushgateway
-    [repositories.near]            location; identity; site; keep; lock; requires_copy; form = "plain" with recipients, every
-    [clusters.eu]                  endpoints, tier, repositories; cacert, cert, key, user, site, companions, maintain
-
 Reading does not stop at the first mistake. A wrong value is reported once and left out, and values that depend on it are not
 reported again.
 """
@@ -17,43 +10,23 @@ import json
 import re
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from backstay.blobs.location import parse_location
 from backstay.config import values
 from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.problems import PAGE, KeyPath, Mistake, Wrong, Wrongs, element, one_of, shown
-from backstay.config.tiers import COUNTS, Contradiction, required_keys, tier_of
+from backstay.config.settings import Reader, Setting, settings_of
+from backstay.config.tiers import TIER_SETTINGS, Contradiction, required_keys, tier_of
 from backstay.config.toml_lines import line_of
 from backstay.policy.tiers import BUILT_IN, Tier
 
-Reader = Callable[[Any], Any]
-Keys = Mapping[str, Reader]
-
-_OF_HOST: Keys = {
-    "state_dir": values.state_directory,
-    "alert": values.alert,
-    "metrics_dir": values.metrics_directory,
-    "push_to": values.pushgateway,
-    **dict.fromkeys(("limit_upload", "limit_download"), values.rate),
-}
-_SECTIONS = ("clusters", "repositories", "tiers", *_OF_HOST)
-_TIER: Keys = {
-    "like": lambda value: values.choice(value, tuple(BUILT_IN)),
-    **dict.fromkeys(("every", "rto", "rpo", "archive"), values.period),
-    "schedule": values.schedule, "timezone": values.zone, "keep": values.kept,
-    **dict.fromkeys(COUNTS, values.count),
-}  # fmt: skip
-_REPOSITORY: Keys = {
-    "location": values.location, "form": values.form, "site": values.site, "recipients": values.recipients,
-    "identity": values.identity, "every": values.period, "keep": values.period,
-    **dict.fromkeys(("lock", "requires_copy"), values.flag),
-}  # fmt: skip
-_CLUSTER_KEYS = (
-    "endpoints", "tier", "repositories", "cacert", "cert", "key", "user", "site", "companions", "companion_recipients",
-    "keys_elsewhere", "given_up", "maintain", "max_key_loss", "watch",
-)  # fmt: skip
-_KEYS = {"": _SECTIONS, "tiers": tuple(_TIER), "repositories": tuple(_REPOSITORY), "clusters": _CLUSTER_KEYS}
+HOST_SETTINGS = settings_of(Configuration)
+"""The settings above all tables."""
+SECTIONS = {"clusters": settings_of(Cluster), "repositories": settings_of(RepositoryEntry), "tiers": TIER_SETTINGS}
+"""The settings of the tables [SECTION.NAME]."""
+_KEYS = {"": (*SECTIONS, *HOST_SETTINGS), **{section: tuple(settings) for section, settings in SECTIONS.items()}}
 """The known keys of each section."""
 
 
@@ -65,7 +38,7 @@ class DocumentReader:
     mistakes: list[Mistake] = field(default_factory=list)
 
     def configuration(self, document: Mapping[str, Any]) -> Configuration:
-        self.known((), document, _SECTIONS)
+        self.known((), document, _KEYS[""])
         tiers = {**dict.fromkeys(BUILT_IN), **self.section(document, "tiers", self.tier)}
         every_tier = {name: BUILT_IN.get(name) or tier for name, tier in tiers.items()}
         repositories = self.section(document, "repositories", self.repository)
@@ -73,7 +46,11 @@ class DocumentReader:
         clusters = self.section(
             document, "clusters", lambda path, table: self.cluster(path, table, every_tier, repositories)
         )
-        host = {key: self.value((key,), document[key], read) for key, read in _OF_HOST.items() if key in document}
+        host = {
+            key: self.value((key,), document[key], setting.read)
+            for key, setting in HOST_SETTINGS.items()
+            if key in document
+        }
         return Configuration(_made(clusters), _made(repositories), _made(every_tier), **host)
 
     def section(
@@ -113,8 +90,8 @@ class DocumentReader:
             self.note(path, Wrong(f"`{name}` is a built-in tier, which cannot be changed", "another name", hint))
             return None
         required = required_keys(table)
-        fields = self.keys(path, table, _TIER, required=required)
-        if any(key not in fields for key in (*required, *table) if key in _TIER):
+        fields = self.keys(path, table, TIER_SETTINGS, required=required)
+        if any(key not in fields for key in (*required, *table) if key in TIER_SETTINGS):
             return None
         try:
             return tier_of(name, fields)
@@ -123,7 +100,7 @@ class DocumentReader:
             return None
 
     def repository(self, path: KeyPath, table: Mapping[str, Any]) -> RepositoryEntry | None:
-        fields = self.keys(path, table, _REPOSITORY, required=("location",))
+        fields = self.keys(path, table, SECTIONS["repositories"])
         plain = fields.get("form") is Form.PLAIN
         if plain and "recipients" not in table:
             self.missing(path, "recipients", 'recipients that can read its files: write recipients = ["age1..."]')
@@ -173,25 +150,10 @@ class DocumentReader:
         tiers: Mapping[str, Tier | None],
         repositories: Mapping[str, RepositoryEntry | None],
     ) -> Cluster | None:
-        def one(name: str) -> str:
-            return values.repository(name, repositories)
-
-        keys: Keys = {
-            "endpoints": values.endpoints,
-            "tier": lambda value: values.tier(value, tiers),
-            "repositories": lambda value: values.list_of(value, one, "names of repositories"),
-            **dict.fromkeys(("cacert", "cert", "key"), values.path),
-            "user": values.user,
-            "site": values.site,
-            "companions": values.companions,
-            "companion_recipients": values.companion_recipients,
-            "keys_elsewhere": values.flag,
-            "given_up": values.given_up,
-            "maintain": values.flag,
-            "max_key_loss": values.share,
-            "watch": values.flag,
-        }
-        fields = self.keys(path, table, keys, required=("endpoints", "tier", "repositories"))
+        settings = dict(SECTIONS["clusters"])
+        for key, known in (("tier", tiers), ("repositories", repositories)):  # these name other tables of the file
+            settings[key] = settings[key]._replace(read=partial(settings[key].read, known=known))
+        fields = self.keys(path, table, settings)
         for given, other in (("cert", "key"), ("key", "cert")):
             if given in table and other not in table:
                 wrong = Wrong(
@@ -240,17 +202,18 @@ class DocumentReader:
                 self.note((*path, "repositories"), Wrong(problem, "a second repository", hint))
 
     def keys(
-        self, path: KeyPath, table: Mapping[str, Any], keys: Keys, required: Collection[str] = ()
+        self, path: KeyPath, table: Mapping[str, Any], settings: Mapping[str, Setting], required: Collection[str] = ()
     ) -> dict[str, Any]:
         """The valid values of a table."""
-        meant = self.known(path, table, tuple(keys))
-        for key in required:
+        meant = self.known(path, table, tuple(settings))
+        always_required = (key for key, setting in settings.items() if setting.is_required)
+        for key in (*always_required, *required):
             if key not in table and key not in meant:
                 rest = 'or like = "production" for all missing keys' if path[0] == "tiers" else f"see {PAGE}"
                 self.missing(path, key, f"write {key} = ..., {rest}")
         found: dict[str, Any] = {}
         for key in table:
-            if key in keys and (value := self.value((*path, key), table[key], keys[key])) is not None:
+            if key in settings and (value := self.value((*path, key), table[key], settings[key].read)) is not None:
                 found[key] = value
         return found
 

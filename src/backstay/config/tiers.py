@@ -13,12 +13,23 @@ from dataclasses import replace
 from datetime import UTC, timedelta
 from typing import Any
 
+from backstay.config import values
+from backstay.config.settings import Setting
 from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import CALENDAR, Count, Rule
 from backstay.policy.tiers import BUILT_IN, SHORTEST_RPO, Thinning, Tier
 
 COUNTS = ("keep_last", *(f"keep_{word}" for word in CALENDAR))
+TIER_SETTINGS = {
+    "like": Setting(values.built_in_tier),
+    **dict.fromkeys(("every", "rto", "rpo", "archive"), Setting(values.period)),
+    "schedule": Setting(values.schedule),
+    "timezone": Setting(values.zone),
+    "keep": Setting(values.kept),
+    **dict.fromkeys(COUNTS, Setting(values.count)),
+}
+"""These are no fields of a model, because several of them make one value of a `Tier`."""
 _USUAL_RTO = BUILT_IN["development"].rto
 
 

@@ -10,6 +10,7 @@ import re
 import unicodedata
 from collections.abc import Callable, Collection, Sequence
 from datetime import tzinfo
+from enum import Enum
 from pathlib import Path
 from typing import TypeVar
 
@@ -17,8 +18,8 @@ from backstay.backups.agent.alert_receivers import meant_receiver, read_receiver
 from backstay.backups.companions.paths import LAYOUTS
 from backstay.blobs.endpoint import is_plain_http, switch
 from backstay.blobs.location import SCHEMES, parse_location
-from backstay.config.model import Form
 from backstay.config.problems import Wrong, Wrongs, nearest, one_of, shown
+from backstay.config.settings import accepts
 from backstay.crypto.recipients import read_recipients
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import Endpoint, meant_endpoint
@@ -27,6 +28,7 @@ from backstay.formats.durations import InvalidLength
 from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Rule
+from backstay.policy.tiers import BUILT_IN
 from backstay.text.time_zones import read_zone
 
 Value = TypeVar("Value")
@@ -45,6 +47,18 @@ _ENDLESS = ("forever", "always", "never", "unlimited", "infinite", "none", "all"
 _VARIABLE = re.compile(r"\$[({A-Za-z_]|\{[a-z_]+\}")
 """What a shell or another tool replaces: `$HOST`, `${HOST}`, `$(date)`, and borg's `{hostname}`."""
 _BUCKET = re.compile(r"[a-z0-9][a-z0-9-]{2,62}")
+
+_TEXT = {"type": "string", "minLength": 1}
+_LIST = {"type": "array", "items": _TEXT, "minItems": 1, "uniqueItems": True}
+_PATH = {"type": "string", "pattern": "^/"}
+_DURATION = {"type": "string", "pattern": r"^\s*(P?T?[0-9].*[A-Za-z]|[A-Za-z]+[lL][yY])\s*$"}
+
+
+class Form(Enum):
+    """The form of a copy: a repository of backstay, or plain snapshot files."""
+
+    REPOSITORY = "repository"
+    PLAIN = "plain"
 
 
 def text(value: object, expected: str = "text") -> str:
@@ -69,11 +83,13 @@ def name(value: str, what: str) -> str:
     return value
 
 
+@accepts(_TEXT)
 def site(value: object) -> str:
     """The name of a site. Two sites are so far apart that one fire does not destroy both."""
     return name(text(value, _SITE_HINT), "site")
 
 
+@accepts(_DURATION)
 def period(value: object) -> Period:
     """A length of time."""
     if isinstance(value, int) and not isinstance(value, bool):
@@ -94,6 +110,7 @@ def period(value: object) -> Period:
         raise Wrong(f"{shown(written)} is not a period", _PERIOD, hint) from None
 
 
+@accepts({**_LIST, "type": ["string", "array"], "pattern": "[A-Za-z]"})
 def kept(value: object) -> Period | tuple[Rule, ...]:
     """`keep` of a tier: a length of time, or rules such as "1d:30d"."""
     if isinstance(value, list):
@@ -108,6 +125,7 @@ def _rule(written: str) -> Rule:
         raise Wrong(str(problem), _RULES, 'write ["1h:2d", "1d:30d"], or counts such as keep_daily = 7') from None
 
 
+@accepts({"type": "integer", "minimum": 0, "maximum": _LARGEST_COUNT})
 def count(value: object) -> int:
     """A number of backups. With 0, a count keeps none."""
     if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= _LARGEST_COUNT:
@@ -117,6 +135,7 @@ def count(value: object) -> int:
     return value
 
 
+@accepts({"type": "string", "pattern": "%"})
 def share(value: object) -> float:
     """A percentage, as a number up to 1."""
     expected = 'a percentage from "1%" to "100%"'
@@ -126,6 +145,7 @@ def share(value: object) -> float:
     return int(written[1]) / 100
 
 
+@accepts(_TEXT)
 def schedule(value: object) -> CronSchedule:
     """The times at which backups start, in UTC until the tier adds its zone."""
     expected = 'the five fields of cron, such as "0 2 * * *", or a time such as "02:00"'
@@ -159,6 +179,7 @@ def _meant_schedule(written: str) -> str:
     return f'write "{crons[every]}"; or, {interval}' if every in crons else interval
 
 
+@accepts(_TEXT)
 def zone(value: object) -> tzinfo:
     """A time zone."""
     expected = "the name of a time zone"
@@ -169,6 +190,7 @@ def zone(value: object) -> tzinfo:
         raise Wrong(f"this host has no time zone called {shown(value)}", expected, hint) from None
 
 
+@accepts(_TEXT)
 def location(value: object) -> str:
     """The location of a repository. A directory must be absolute, because commands run in any directory."""
     expected = "a location such as file:///srv/backups, s3://bucket/prefix, sftp://user@host/dir"
@@ -201,6 +223,7 @@ def location(value: object) -> str:
     return _without_variable(written, where.path if where.scheme == "file" else "")
 
 
+@accepts({**_LIST, **_TEXT, "type": ["string", "array"]})
 def alert(value: object) -> str | tuple[str, ...]:
     """The receiver of messages about failed backups, or a list of receivers."""
     if isinstance(value, dict):
@@ -217,6 +240,7 @@ def _receiver(written: str) -> str:
     return written
 
 
+@accepts({"type": "integer", "minimum": 1})
 def rate(value: object) -> int:
     """A rate in KiB per second, the unit of restic's limits."""
     if isinstance(value, bool) or not isinstance(value, int) or value < 1:
@@ -226,6 +250,7 @@ def rate(value: object) -> int:
     return value
 
 
+@accepts(_PATH)
 def path(value: object, usual: str = "/etc/kubernetes/pki/etcd") -> Path:
     """An absolute path, which need not exist. `usual` is the directory for a suggestion."""
     written = text(value, "an absolute path")
@@ -234,11 +259,13 @@ def path(value: object, usual: str = "/etc/kubernetes/pki/etcd") -> Path:
     return Path(_without_variable(written, written))
 
 
+@accepts(_PATH)
 def state_directory(value: object) -> Path:
     """The state directory of this host."""
     return path(value, "/var/lib")
 
 
+@accepts(_PATH)
 def metrics_directory(value: object) -> Path:
     """The directory of node_exporter's textfile collector."""
     directory = path(value, "/var/lib")
@@ -248,6 +275,7 @@ def metrics_directory(value: object) -> Path:
     return directory
 
 
+@accepts({"type": "string", "pattern": "^https?://[^@]+$"})
 def pushgateway(value: object) -> str:
     """The address of a Pushgateway."""
     expected = "an address such as http://pushgateway:9091"
@@ -288,6 +316,7 @@ def _as_absolute(written: str, usual: str) -> str:
     return f'write "{plain if plain.startswith("/") else below}"'
 
 
+@accepts(_PATH)
 def identity(value: object) -> Path:
     """The file of an identity; never the identity itself."""
     if isinstance(value, str) and _SECRET in value.upper():
@@ -299,6 +328,7 @@ def identity(value: object) -> Path:
     return path(value, "/etc/backstay")
 
 
+@accepts(_TEXT)
 def user(value: object) -> str:
     """The name of an etcd user, without the password."""
     written = text(value, "the name of a user")
@@ -312,6 +342,7 @@ def user(value: object) -> str:
     return written
 
 
+@accepts(_LIST)
 def endpoints(value: object) -> tuple[str, ...]:
     """The endpoints of a cluster."""
     return list_of(value, _endpoint, _ENDPOINT)
@@ -332,6 +363,7 @@ def _endpoint(written: str) -> str:
     return written
 
 
+@accepts(_LIST)
 def recipients(value: object) -> tuple[str, ...]:
     """The recipients of plain files. This function does not check whether gpg has a key for a name."""
     return list_of(value, _recipient, _RECIPIENT)
@@ -350,6 +382,7 @@ def _recipient(written: str) -> str:
     return written
 
 
+@accepts(_LIST)
 def companions(value: object) -> tuple[str, ...]:
     """The files to store with each backup: names of layouts, and absolute paths, which need not exist."""
     return list_of(value, _companion, _COMPANION)
@@ -359,11 +392,13 @@ def _companion(written: str) -> str:
     return written if written.startswith("/") and "\0" not in written else choice(written, tuple(LAYOUTS))
 
 
+@accepts(_LIST)
 def given_up(value: object) -> tuple[str, ...]:
     """Keys of etcd, and paths of files."""
     return list_of(value, lambda one: str(path(one)), "keys of etcd or paths, which begin with a slash")
 
 
+@accepts(_LIST)
 def companion_recipients(value: object) -> tuple[str, ...]:
     """The only recipients that can read the companions."""
     return list_of(value, _companion_recipient, _RECIPIENT)
@@ -379,11 +414,13 @@ def _companion_recipient(written: str) -> str:
     return written
 
 
+@accepts({"enum": [option.value for option in Form]})
 def form(value: object) -> Form:
     """The form of a copy."""
     return Form(choice(value, [option.value for option in Form]))
 
 
+@accepts({"type": "boolean"})
 def flag(value: object) -> bool:
     """A switch: `true` or `false`."""
     if not isinstance(value, bool):
@@ -406,8 +443,13 @@ def choice(value: object, known: Collection[str]) -> str:
     return written
 
 
-def repository(value: str, known: Collection[str]) -> str:
-    """The name of a repository of the file."""
+@accepts(_LIST)
+def repositories(value: object, known: Collection[str]) -> tuple[str, ...]:
+    """Names of the `known` repositories."""
+    return list_of(value, lambda written: _repository(written, known), "names of repositories")
+
+
+def _repository(value: str, known: Collection[str]) -> str:
     if value not in known and "/" in value:
         hint = "write the location below a line [repositories.near], and here only the name: near"
         raise Wrong("this is a location, not a name", "names of repositories", hint)
@@ -417,6 +459,13 @@ def repository(value: str, known: Collection[str]) -> str:
     return choice(value, tuple(known))
 
 
+@accepts({"enum": list(BUILT_IN)})
+def built_in_tier(value: object) -> str:
+    """The name of a built-in tier."""
+    return choice(value, tuple(BUILT_IN))
+
+
+@accepts(_TEXT)
 def tier(value: object, known: Collection[str]) -> str:
     """The name of a tier."""
     written = text(value, one_of(known))
