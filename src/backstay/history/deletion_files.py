@@ -28,14 +28,14 @@ class DeletionFiles:
     def summary(self, backup: str) -> Deletion | None:
         """The deletion after `backup`, without its hashes."""
         with suppress(*_UNREADABLE), self._file(backup).open("rb") as file:
-            return from_json(Deletion, json.loads(file.readline()))
+            return from_json(Deletion, json.loads(file.readline()), ignores_unknown=True)
         return None
 
     def read(self, backup: str) -> FollowedDeletion | None:
         """The deletion after `backup`."""
         with suppress(*_UNREADABLE):
             summary, hashes = map(json.loads, self._file(backup).read_bytes().splitlines())
-            deletion = from_json(Deletion, summary)
+            deletion = from_json(Deletion, summary, ignores_unknown=True)
             if all(group.deleted <= len(keys) for group, keys in zip(deletion.groups, hashes, strict=True)):
                 return FollowedDeletion(deletion, hashes)
         return None

@@ -1,7 +1,8 @@
 """Converts dataclasses to JSON values and back, by the types of their fields. The journals store their plans in this way.
 
 A field that a later release adds needs a default, so that older journals stay readable. An unknown field is refused, because it
-comes from a later release, whose plan this release might carry out wrongly.
+comes from a later release, whose plan this release might carry out wrongly. What a host merely remembers is read with
+`ignores_unknown`, so that a later release can add facts to it.
 """
 
 from __future__ import annotations
@@ -43,32 +44,35 @@ def to_json(value: object) -> Any:
     return value
 
 
-def from_json(kind: type[T], value: object) -> T:
+def from_json(kind: type[T], value: object, *, ignores_unknown: bool = False) -> T:
     """The reverse of `to_json`. Raises `ValueError`, with the name of the field, if `value` does not fit `kind`."""
-    result: T = _decode(kind, value, getattr(kind, "__name__", "the value"))
+    result: T = _decode(kind, value, getattr(kind, "__name__", "the value"), ignores_unknown)
     return result
 
 
-def _decode(kind: Any, value: Any, where: str) -> Any:
+def _decode(kind: Any, value: Any, where: str, ignores_unknown: bool) -> Any:
     origin = typing.get_origin(kind)
     arguments = typing.get_args(kind)
     if isinstance(kind, typing.NewType):
-        return _decode(kind.__supertype__, value, where)
+        return _decode(kind.__supertype__, value, where, ignores_unknown)
     if origin in (UnionType, typing.Union):
         (present,) = set(arguments) - {NoneType}
-        return None if value is None else _decode(present, value, where)
+        return None if value is None else _decode(present, value, where, ignores_unknown)
     if kind is array:  # of 64-bit numbers; all supported machines are little-endian
-        return array("Q", _decode(bytes, value, where))
+        return array("Q", _decode(bytes, value, where, ignores_unknown))
     if origin is tuple:
-        return _decode_tuple(arguments, value, where)
+        return _decode_tuple(arguments, value, where, ignores_unknown)
     if origin is list:
-        return [_decode(arguments[0], item, where) for item in _expect(list, value, where)]
+        return [_decode(arguments[0], item, where, ignores_unknown) for item in _expect(list, value, where)]
     if origin in (dict, Mapping):
-        return {name: _decode(arguments[1], item, where) for name, item in _expect(dict, value, where).items()}
+        return {
+            name: _decode(arguments[1], item, where, ignores_unknown)
+            for name, item in _expect(dict, value, where).items()
+        }
     if hasattr(kind, "__dataclass_fields__"):
-        return _decode_dataclass(kind, _expect(dict, value, where), where)
+        return _decode_dataclass(kind, _expect(dict, value, where), where, ignores_unknown)
     if issubclass(kind, tuple):  # a NamedTuple
-        return kind(*_decode_tuple(tuple(typing.get_type_hints(kind).values()), value, where))
+        return kind(*_decode_tuple(tuple(typing.get_type_hints(kind).values()), value, where, ignores_unknown))
     if issubclass(kind, Enum):
         return kind(value)
     if kind in (bytes, bytearray):
@@ -80,20 +84,25 @@ def _decode(kind: Any, value: Any, where: str) -> Any:
     return _expect(kind, value, where)
 
 
-def _decode_tuple(kinds: tuple[Any, ...], value: Any, where: str) -> tuple[Any, ...]:
+def _decode_tuple(kinds: tuple[Any, ...], value: Any, where: str, ignores_unknown: bool) -> tuple[Any, ...]:
     items = _expect(list, value, where)
     if kinds[-1] is Ellipsis:
-        return tuple(_decode(kinds[0], item, where) for item in items)
+        return tuple(_decode(kinds[0], item, where, ignores_unknown) for item in items)
     if len(items) != len(kinds):
         raise ValueError(f"{where} must have {len(kinds)} items")
-    return tuple(_decode(kind, item, where) for kind, item in zip(kinds, items, strict=True))
+    return tuple(_decode(kind, item, where, ignores_unknown) for kind, item in zip(kinds, items, strict=True))
 
 
-def _decode_dataclass(kind: Any, values: dict[str, Any], where: str) -> Any:
-    if unknown := values.keys() - {field.name for field in dataclasses.fields(kind)}:
+def _decode_dataclass(kind: Any, values: dict[str, Any], where: str, ignores_unknown: bool) -> Any:
+    unknown = values.keys() - {field.name for field in dataclasses.fields(kind)}
+    if unknown and not ignores_unknown:
         raise ValueError(f"{where} has the unknown field {min(unknown)}")
     kinds = typing.get_type_hints(kind, localns={"array": _ArrayOf})
-    fields = {name: _decode(kinds[name], value, f"{where}.{name}") for name, value in values.items()}
+    fields = {
+        name: _decode(kinds[name], value, f"{where}.{name}", ignores_unknown)
+        for name, value in values.items()
+        if name not in unknown
+    }
     try:
         return kind(**fields)
     except TypeError as problem:

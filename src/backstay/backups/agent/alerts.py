@@ -28,6 +28,7 @@ from backstay.durable import Disk, rewrite
 from backstay.durable.state_directory import ClusterDirectory, StateDirectory
 from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.typed_json import from_json, to_json
 
 _log = logging.getLogger(__name__)
 REMIND_AFTER = timedelta(days=1)
@@ -131,8 +132,6 @@ _FILES = {
     VERDICT: "verdict",
 }
 TOPICS = tuple(_FILES)
-_OF_ALL_RELEASES = ("code", "evidence", "remedy", "copy")
-"""The fields of a stored problem. 0.5.0 refuses any other, so the later ones are stored beside them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -285,11 +284,7 @@ class Alarm:
         value = {
             "codes": state.codes,
             "sent_elsewhere": state.is_sent_elsewhere,
-            "problems": [{name: getattr(one, name) for name in _OF_ALL_RELEASES} for one in state.present.problems],
-            "details": [
-                {"remedy": encode_advice(one.remedy), "suspected": one.suspected, "event": one.event}
-                for one in state.present.problems
-            ],
+            "trouble": [{**to_json(one), "remedy": encode_advice(one.remedy)} for one in state.present.problems],
             **{name: time.isoformat() for name, time in times.items() if time is not None},
         }
         rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
@@ -307,17 +302,7 @@ def read_alert(file: Path) -> LastAlert:
     try:
         stored = json.loads(file.read_bytes())
         codes = tuple(map(str, stored["codes"]))
-        problems = [Problem(**fields) for fields in stored["problems"]] if "problems" in stored else _released(stored)
-        if "details" in stored:
-            problems = [
-                replace(
-                    problem,
-                    remedy=decode_advice(details["remedy"]),
-                    suspected=details["suspected"],
-                    event=details.get("event", ""),
-                )
-                for problem, details in zip(problems, stored["details"], strict=True)
-            ]
+        problems = map(_decode_problem, stored["trouble"]) if "trouble" in stored else _earlier_problems(stored)
         time, since, checked = (
             datetime.fromisoformat(stored[name]) if name in stored else None for name in ("time", "since", "checked")
         )
@@ -333,8 +318,18 @@ def read_alert(file: Path) -> LastAlert:
         return LastAlert()
 
 
-def _released(stored: Mapping[str, Any]) -> Iterator[Problem]:
-    """The problems in a file of backstay 0.4.0 or older, which has only their keys and finished texts."""
-    for key in stored.get("present", stored["codes"]):
-        copy, _, code = key.rpartition(" ")
-        yield Problem(copy=copy, code=code, evidence=f"an earlier run has reported `{code}`")
+def _decode_problem(fields: Mapping[str, Any]) -> Problem:
+    return from_json(Problem, {**fields, "remedy": decode_advice(fields["remedy"])}, ignores_unknown=True)
+
+
+def _earlier_problems(stored: Mapping[str, Any]) -> Iterator[Problem]:
+    """The problems in a file of 0.7.0 or older. In our files, these releases find only `codes`, which is enough to end an alert."""
+    if "details" in stored:
+        for fields, details in zip(stored["problems"], stored["details"], strict=True):
+            yield _decode_problem(fields | details)
+    elif "problems" in stored:
+        yield from (Problem(**fields) for fields in stored["problems"])
+    else:
+        for key in stored.get("present", stored["codes"]):
+            copy, _, code = key.rpartition(" ")
+            yield Problem(copy=copy, code=code, evidence=f"an earlier run has reported `{code}`")

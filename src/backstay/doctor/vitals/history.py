@@ -66,7 +66,7 @@ class WatchHistory:
 def read_history(file: Path) -> WatchHistory:
     """Empty if the file is missing or damaged: the next samples replace it."""
     try:
-        return from_json(WatchHistory, json.loads(file.read_bytes()))
+        return from_json(WatchHistory, json.loads(file.read_bytes()), ignores_unknown=True)
     except (OSError, ValueError):
         return WatchHistory()
 

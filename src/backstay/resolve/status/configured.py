@@ -16,11 +16,11 @@ from backstay import errors
 from backstay.backups.agent.alert_receivers import VARIABLE
 from backstay.backups.agent.alerts import read_etcd_health
 from backstay.backups.agent.destination import CopyState
+from backstay.backups.agent.due import plans_of
 from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.agent.scheduler import plans_of
 from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
 from backstay.backups.agent.troubles import host_problems
 from backstay.backups.archive.status_files import present_problems

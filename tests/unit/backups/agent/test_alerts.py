@@ -29,6 +29,7 @@ from backstay.backups.agent.alerts import (
     LastAlert,
     Topic,
     due_message,
+    read_alert,
 )
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
@@ -271,6 +272,17 @@ def test_a_trouble_that_an_earlier_release_has_told_is_not_told_twice_and_ends(t
     pager = Pager(tmp_path)
     (tmp_path / "alert-x").write_text(json.dumps({"codes": FAILS.codes, "time": NOW.isoformat()}))
     assert [pager.tell(None, 1), pager.tell(FAILS, 2), pager.tell(Trouble(), 3)] == [[], [], ["ok"]]
+
+
+def test_a_problem_whose_details_are_in_a_second_list_is_read_whole(tmp_path: Path) -> None:
+    stored = {
+        "codes": ["history-break noon"],
+        "problems": [{"code": "history-break", "evidence": "keys are gone", "remedy": "look", "copy": "near"}],
+        "details": [{"remedy": ["look"], "suspected": "near@1", "event": "noon"}],
+    }
+    (tmp_path / "alert").write_text(json.dumps(stored))
+    (problem,) = read_alert(tmp_path / "alert").present.problems
+    assert (problem.key, problem.suspected, problem.remedy) == ("history-break noon", "near@1", "look")
 
 
 def test_an_archive_that_is_starting_causes_no_alert(tmp_path: Path) -> None:
