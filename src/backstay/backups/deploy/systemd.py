@@ -18,7 +18,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from datetime import timedelta
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 
 from backstay.backups.deploy.deployment import LONGEST_MAINTENANCE, Deployment, above_shares, calendar_text, outermost
 from backstay.durable.state_directory import StateDirectory
@@ -139,7 +139,7 @@ def systemd_units(
     `configuration` is the path of backstay.toml on the host that runs the units.
     """
     name = deployment.name
-    apart = [] if identity is None else [identity, StateDirectory(deployment.state).maintainer]
+    apart = [] if identity is None else [identity, PurePosixPath(StateDirectory(Path(deployment.state)).maintainer)]
     words = _words(deployment, program, configuration, None)
     units = {
         f"{name}.service": _service(deployment, name, "a backup", words, hidden=apart),
