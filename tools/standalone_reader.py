@@ -20,6 +20,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
@@ -28,6 +29,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 zstd: Any = importlib.import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
 BRANCH, LEAF, CLASSES = 1, 2, ("base", "state", "history", "log", "entries", "merged", "manifest", "companions")
+UNREADABLE = (FileNotFoundError, ValueError, KeyError, InvalidSignature)
 Fields = dict[str, Any]
 Row = tuple[bytes, int, int, bool, bytes]  # key, main, sub, is it a tombstone, value
 
@@ -71,26 +73,45 @@ class Repository:
         self.directory, self.identity, self.keys = directory, identity, dict[str, bytes]()
         self.description, signer = self.document(directory / "backstay.json")
         trust, other = self.document(max((directory / "trust").iterdir()))
-        require(self.description["format"] == 1 and not self.description["features"], "the format is newer")
         require({signer, other} <= set(self.description["root"]), "a document is not signed by the root key")
         self.id: str = self.description["repository"]
         self.writers = {each["key"]: (each["revoked"], each.get("only_backs_up")) for each in trust["writers"]}
 
     def document(self, path: Path) -> tuple[Fields, str]:
-        """The fields of a signed document, and who signed it."""
+        """The fields of a signed document, and who signed it. Formats 1 and 2 differ in nothing that a restore needs."""
         body, signed = path.read_bytes().splitlines()
         key, signature = (json.loads(signed)[name] for name in ("key", "signature"))
         public = Ed25519PublicKey.from_public_bytes(bytes.fromhex(key))
         public.verify(base64.b64decode(signature), b"backstay signed document 1\n" + body)
-        return json.loads(body), key
+        fields = json.loads(body)
+        require(fields["format"] in (1, 2), f"{path} has the newer format {fields['format']}")
+        require(not fields.get("features"), f"{path} needs the features {fields.get('features')}")
+        return fields, key
+
+    def lost_manifests(self, lineage: Path) -> set[int]:
+        """The missing or damaged manifests of a lineage that a repair has written off. The chain continues after them."""
+        lost = set[int]()
+        for path in self.directory.glob("write-offs/*"):
+            with suppress(*UNREADABLE):  # a damaged write-off is ignored
+                fields, key = self.document(path)
+                may_sign = key in self.description["root"] or self.writers.get(key) == (None, None)
+                for gap in fields["manifests"]:
+                    if may_sign and (fields["repository"], gap["lineage"]) == (self.id, lineage.name):
+                        lost.update(range(gap["first"], gap["last"] + 1))
+        for number in sorted(lost):
+            with suppress(*UNREADABLE):
+                self.document(lineage / f"{number:016d}")
+                lost.remove(number)
+        return lost
 
     def points(self) -> Iterator[Fields]:
         """All points that stay, of every chain of signed manifests; merged runs stand for rows that are not all there."""
         for lineage in sorted((self.directory / "manifests").iterdir()):
-            there = {int(path.name) for path in lineage.iterdir()}
+            lost = self.lost_manifests(lineage)
+            there = {int(path.name) for path in lineage.iterdir()} | lost
             first, said, swept = max(n for n in there if n - 1 not in there), dict[int, str](), set[str]()
             chain, rows, floor, hashes = list[Fields](), list[tuple[list[str], Fields]](), Fields(), {0: ""}
-            for number in range(first, max(there) + 1):
+            for number in sorted(set(range(first, max(there) + 1)) - lost):
                 path = lineage / f"{number:016d}"
                 fields, key = self.document(path)
                 may = [each is None or number < each.get(lineage.name, 0) for each in self.writers.get(key, ({}, {}))]
@@ -244,7 +265,7 @@ def extract(repository: Repository, point: Fields) -> bytes:
     facts = json.loads(repository.frames(base64.b64decode(point["private"]), "manifest")[0])
     records, gone, buckets = list[Row](), set[tuple[int, int]](), dict[bytes, list[Any]]()
     alone = point["alone"]  # its history has faded: it is as if the source had been compacted at this revision
-    for run in (each for each in point["runs"] if each["class"] not in ("companions", "history" * alone)):
+    for run in (each for each in point["runs"] if each["class"] not in ("companions", "log", "history" * alone)):
         stored = (repository.directory / run["name"]).read_bytes()
         require(hashlib.sha256(stored).hexdigest() == run["name"][-64:], f"{run['name']} is damaged")
         *contents, footer = repository.frames(stored, run["class"])

@@ -188,7 +188,7 @@ def test_a_host_that_only_backs_up_does_so_with_its_next_key_too(cli: Repository
     host, vault = "h" * 95, "vault"
     for label, options, environment in ((host, (), other), (vault, ("--maintainer",), {})):
         assert cli.run("admit", cli.place, "--root-key", cli.kit, "--writer", label, *options, **environment) == 0
-    assert cli.run("maintainers", cli.place, vault, "--root-key", cli.kit, "--hosts-upgraded") == 0
+    assert cli.run("maintainers", cli.place, vault, "--root-key", cli.kit) == 0
     assert cli.run("recipient", "rotate", cli.place, "--root-key", cli.kit, "--writer-key", **other) == 0, cli.err
     assert [each["label"] for each in cli.json("maintainers", cli.place) if each["maintains"]] == [vault]
 

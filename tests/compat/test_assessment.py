@@ -6,7 +6,7 @@ import os
 import re
 import tarfile
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -15,6 +15,7 @@ import pytest
 from backstay.crypto.key_slots import read_identities
 from backstay.runtime.clock import SystemClock
 from tests.support.backups.assessed_host import FLAG, KEYS, AssessedHost
+from tests.support.backups.format_1 import creating_format_1
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import PKI, ControlPlane
 from tests.support.incidents.recoveries import fill, save
@@ -46,7 +47,9 @@ def stored_paths(host: AssessedHost) -> set[str]:
 
 
 @pytest.fixture
-def host(tmp_path: Path, newest_peer: Peer, capsys: pytest.CaptureFixture[str]) -> Iterator[AssessedHost]:
+def host(
+    request: pytest.FixtureRequest, tmp_path: Path, newest_peer: Peer, capsys: pytest.CaptureFixture[str]
+) -> Iterator[AssessedHost]:
     host = AssessedHost(ControlPlane(tmp_path / "root", newest_peer), tmp_path / "home", capsys)
     write_keys(host, RIGHT)
     write_flags(host, FLAG)
@@ -55,7 +58,8 @@ def host(tmp_path: Path, newest_peer: Peer, capsys: pytest.CaptureFixture[str]) 
         with plane.client() as client:
             for key, value in secrets(RIGHT):
                 client.kv.put(key, value)
-        host.set_up()
+        with creating_format_1() if hasattr(request, "param") else nullcontext():
+            host.set_up()
         yield host
 
 
@@ -191,6 +195,7 @@ def test_an_archive_is_not_ok_while_it_is_ahead_of_its_keys(host: AssessedHost) 
     assert not host.json("run", "--once")["due"]
 
 
+@pytest.mark.parametrize("host", ["format 1"], indirect=True)
 def test_the_last_release_and_this_one_share_their_backups_in_silence(host: AssessedHost, tmp_path: Path) -> None:
     with ReleasedProgram(RELEASES[0], tmp_path / "released", host.environment) as released:
         released("run", "--now")
@@ -208,6 +213,7 @@ def put(host, items):
             client.kv.put(key, value)
 
 
+@pytest.mark.parametrize("host", ["format 1"], indirect=True)
 def test_upgrade_keeps_the_backup_with_the_key(host, tmp_path, monkeypatch):
     with ReleasedProgram(RELEASES[0], tmp_path / "released", host.environment) as released:
         released("run", "--now")

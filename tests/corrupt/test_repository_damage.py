@@ -226,7 +226,7 @@ def test_an_older_reader_refuses_what_it_does_not_know() -> None:
     expiry = repo.expire(repo.catalogue().points[:1])[0]
     body, _, _ = b"".join(repo.store.get(expiry.where)).partition(b"\n")
     fields = json.loads(body)
-    assert set(fields) - FIELDS_OF_BACKUPS == {"change"}
+    assert set(fields) - FIELDS_OF_BACKUPS == {"change", "features"}
     repo.store.put(expiry.where, sign_document(fields | {"kind": "transmogrify"}, repo.writer), create_only=False)
     (damage,) = read_catalogue(repo.repository()).damage
     assert damage.kind is errors.REPOSITORY_NEWER

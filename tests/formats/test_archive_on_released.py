@@ -19,7 +19,7 @@ from tests.support.samples.released_program import RELEASES, source_of
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_released_program_reads_a_repository_with_an_archive(release: str, tmp_path: Path) -> None:
-    repo, cluster = local_place(tmp_path), small_history()
+    repo, cluster = local_place(tmp_path, format=1), small_history()
     repo.now = SystemClock().now() - timedelta(
         hours=1
     )  # version 0.2.0 ignores batches that are older than their backup

@@ -26,7 +26,7 @@ from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"
 KINDS = {"backup", "expiry", "merge", "sweep"}
-FORMATS = {"format-1": KINDS, "format-1-faded": KINDS | {"fade"}}
+FORMATS = {"format-1": KINDS, "format-1-faded": KINDS | {"fade"}, "format-2": KINDS | {"fade"}}
 
 
 @pytest.fixture(scope="module", params=list(FORMATS))

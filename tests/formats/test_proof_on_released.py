@@ -9,9 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from backstay.formats.comparison import Comparison, Outcome, decode_comparison, encode_comparison
+from backstay.formats.comparison import Comparison, Outcome
+from backstay.repository.format_1 import decode_salt, encode_salt
+from backstay.repository.lineage.public_facts import NO_FACTS, PublicFacts
 from backstay.repository.notes.releases import Release, put_release, read_releases
 from backstay.testing import Etcd
+from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.sample_repository import SampleRepository, small_history
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.samples.released_program import RELEASES, ReleasedProgram
@@ -22,14 +25,14 @@ GOLDEN = Path(__file__).parents[1] / "data/history"
 def test_the_golden_comparisons_are_written_and_read() -> None:
     for outcome, line in zip(Outcome, (GOLDEN / "comparisons.txt").read_text().split(), strict=True):
         comparison = Comparison(outcome, "5d1c9f3a77e2b014-42", "0c5be1", 7)
-        assert encode_comparison(comparison, bytes(range(32))).hex() == line
-        assert decode_comparison(bytes.fromhex(line)) == comparison
-    assert decode_comparison(bytes(range(32))) is None
-    assert decode_comparison(b"") is None
+        assert encode_salt(PublicFacts(comparison), bytes(range(32))).hex() == line
+        assert decode_salt(bytes.fromhex(line)).comparison == comparison
+    assert decode_salt(bytes(range(32))) == NO_FACTS
+    assert decode_salt(b"") == NO_FACTS
 
 
 def test_the_golden_release_is_written_and_read() -> None:
-    repo = SampleRepository()
+    repo = SampleRepository(format=1)
     release = Release(datetime(2026, 12, 29, tzinfo=UTC), ("5d1c9f3a77e2b014-42",), reason="cp3 was retired")
     put_release(repo.repository(), release, repo.writer, bytes)
     assert repo.repository().fetch(f"releases/{'0' * 16}") == (GOLDEN / "release").read_bytes()
@@ -41,7 +44,8 @@ def test_a_released_program_reads_and_continues_backups_with_comparisons(
     release: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], etcd: Etcd
 ) -> None:
     cli, cluster = RepositoryCli(tmp_path, capsys), small_history()
-    cli.found()
+    with creating_format_1():
+        cli.found()
     made = []
     for number in range(4):
         if number == 2:

@@ -11,6 +11,7 @@ import pytest
 from backstay.blobs.local import LocalStore
 from backstay.repository.record.segments import Record, read_records
 from backstay.repository.repository import open_repository
+from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.sample_repository import Cluster
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.samples.golden_host import ALLOWED, MARKING
@@ -36,7 +37,8 @@ def test_a_release_lists_checks_restores_prunes_and_copies_beside_a_record(
     release: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     new, cluster = RepositoryCli(tmp_path, capsys), Cluster()
-    new.found()
+    with creating_format_1():
+        new.found()
     for number in range(5):
         cluster.put(b"a", b"%d" % number)
         new.back_up(cluster)

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import pytest
 
-from backstay.formats.comparison import Comparison, Outcome, decode_comparison, encode_comparison, series_of
+from backstay.formats.comparison import Comparison, Outcome, series_of
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.breaks import find_break, is_released_by_recovery, revert_break
@@ -30,6 +30,8 @@ from backstay.history.proof import Releases, StoredBackup, before_breaks, uncomp
 from backstay.policy.retention.decide import UNCOMPARED, Kept, decide
 from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import DAY, Count, Policy
+from backstay.repository.format_1 import decode_salt, encode_salt
+from backstay.repository.lineage.public_facts import PublicFacts
 from backstay.repository.points.source import RecordIndex
 from tests.support.harness.sampling import few
 
@@ -195,7 +197,7 @@ class World:
 
     def commit(self, lineage: str, signer: str, time: datetime, found: Comparison, state: Fingerprint) -> str:
         name = f"{lineage}-{len(self.manifests) + 1}"
-        stored = decode_comparison(encode_comparison(found, self.chance.randbytes(32)))
+        stored = decode_salt(encode_salt(PublicFacts(found), self.chance.randbytes(32))).comparison
         self.manifests.append(StoredBackup(name, lineage, signer, time, stored))
         self.existing[name], self.measures[name] = state, Measures(keys=state.counted_keys)
         return name

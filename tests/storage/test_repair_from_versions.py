@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from contextlib import closing
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
 from backstay.blobs import open_store
 from backstay.blobs.s3 import versions
+from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.sample_repository import small_history
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.harness import peers
@@ -39,6 +41,25 @@ def test_a_repository_comes_back_from_behind_delete_markers_and_newer_garbage(
                     store.delete(blob.name)
         repaired = cli.json("repair", location, "--from", source, **environment)
         assert (repaired["written_off"], repaired["lost_files"]) == ([], [])
+        cli.json("verify", location, "--all", "--level", "rebuilt", "-i", cli.key, **environment)
+
+
+def test_the_format_is_switched_while_every_object_is_locked(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    cli = RepositoryCli(tmp_path, capsys)
+    with LockingS3Server(peers.tool("versitygw"), tmp_path) as server:
+        location = server.location("etcd", server.LOCKED)
+        environment = dict(server.environment)
+        with creating_format_1():
+            source = fill(cli, location, environment)
+        with closing(open_store(location, environment)) as store:
+            for blob in store.list():
+                store.lock(blob.name, blob.modified + timedelta(days=1))
+            before = set(store.list())
+            cli.json("repair", location, "--upgrade-format", "--root-key", cli.kit, "--yes", **environment)
+            assert [blob.name for blob in before ^ set(store.list())] == ["trust/0000000000000002"]
+        cli.json("backup", location, "--from", source, **environment)
         cli.json("verify", location, "--all", "--level", "rebuilt", "-i", cli.key, **environment)
 
 

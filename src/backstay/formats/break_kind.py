@@ -1,4 +1,4 @@
-"""The kinds of breaks, as the reason of a hold stores them (docs/formats/history.md)."""
+"""The kinds of breaks, as a hold stores them (docs/formats/history.md)."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ _BEFORE_KIND = "after this backup, "
 
 
 class BreakKind(Enum):
-    """What has happened after a backup. The texts are stored and public: they must not change, and have nothing of etcd's data."""
+    """What has happened after a backup. Names and texts are stored and public: they never change, and have none of etcd's data."""
 
     WENT_BACK = "etcd went back to an earlier revision: it was emptied or restored"
     OTHER_HISTORY = "etcd has another history: it was emptied or restored"
@@ -16,6 +16,11 @@ class BreakKind(Enum):
     ALL_KEYS_LOST = "etcd has lost all keys of its users, more than `max_key_loss` allows"
     REVERTED = "the host that made it was reverted to an earlier state, and etcd may have gone back with it"
     NEW_HOSTS = "only new hosts were set up, which cannot tell whether etcd still has this data"
+
+    @property
+    def code(self) -> str:
+        """The word for it in a document, such as `went-back`."""
+        return self.name.lower().replace("_", "-")
 
     @property
     def is_suspicion(self) -> bool:
@@ -36,8 +41,3 @@ def encode_hold_reason(kind: BreakKind) -> str:
 def decode_hold_reason(reason: str) -> BreakKind:
     """The kind of break that the stored `reason` of a hold names. An unknown reason counts as a proven break."""
     return next((kind for kind in BreakKind if reason.startswith(encode_hold_reason(kind))), BreakKind.OTHER_HISTORY)
-
-
-def is_suspicion_hold(reason: str) -> bool:
-    """Whether a hold with this stored `reason` rests only on a suspicion."""
-    return decode_hold_reason(reason).is_suspicion

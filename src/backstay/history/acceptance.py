@@ -5,42 +5,36 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass
 
+from backstay.formats.acceptance import Acceptance
 from backstay.history.key_loss import has_fallen
+from backstay.repository.format_1 import ACCEPTED
 from backstay.repository.retention.break_holds import KeptBackup
 from backstay.text.typed_json import from_json, to_json
 
-_PREFIX = "accepted in all repositories: "
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Acceptance:
-    """The fields are those of the `KeptBackup` that was given up, with times in seconds since 1970."""
-
-    cluster: str
-    since: float
-    until: float
-    is_deletion: bool
-    counts: tuple[int, ...]
-
-    @classmethod
-    def of(cls, cluster: str, kept: KeptBackup) -> Acceptance:
-        since, until = kept.since.timestamp(), kept.until.timestamp()
-        return cls(cluster=cluster, since=since, until=until, is_deletion=kept.is_deletion, counts=kept.counts)
+def acceptance_of(cluster: str, kept: KeptBackup) -> Acceptance:
+    """The acceptance of the loss after `kept`."""
+    return Acceptance(
+        cluster=cluster,
+        since=kept.since.timestamp(),
+        until=kept.until.timestamp(),
+        is_deletion=kept.is_deletion,
+        counts=kept.counts,
+    )
 
 
 def encode_acceptance(acceptance: Acceptance) -> str:
-    """One line, which is also the reason of a release."""
-    return _PREFIX + json.dumps(to_json(acceptance))
+    """One line of a host's file `accepted-losses`."""
+    return ACCEPTED + json.dumps(to_json(acceptance))
 
 
 def decode_acceptances(lines: Iterable[str], cluster: str) -> set[Acceptance]:
     """The acceptances for `cluster`. Other lines are skipped."""
     found = set()
-    for line in (line for line in lines if line.startswith(_PREFIX)):
+    for line in (line for line in lines if line.startswith(ACCEPTED)):
         with suppress(ValueError, TypeError):
-            found.add(from_json(Acceptance, json.loads(line.removeprefix(_PREFIX))))
+            found.add(from_json(Acceptance, json.loads(line.removeprefix(ACCEPTED))))
     return {one for one in found if one.cluster == cluster}
 
 

@@ -30,10 +30,10 @@ class Description:
     root: tuple[str, ...]
 
 
-def encode_description(description: Description, root: SigningKey) -> bytes:
+def encode_description(description: Description, root: SigningKey, format: int) -> bytes:
     """The document, signed by the root key."""
     return sign_document(
-        head_of("repository", description.repository)
+        head_of("repository", description.repository, format)
         | {
             "created": time_text(description.created),
             "encryption": description.encryption.value,
@@ -53,13 +53,6 @@ def decode_description(data: bytes) -> Description:
     where = object_names.DESCRIPTION
     document = read_document(data, where)
     fields = open_document(document.fields, "repository", where)
-    features = fields.texts("features")
-    if features:
-        raise errors.REPOSITORY_NEWER.error(
-            "this release of backstay cannot read the repository",
-            where=where,
-            why=f"the repository uses the feature {features[0][:60]!r}",
-        )
     description = Description(
         fields.text("repository", object_names.REPOSITORY),
         fields.time("created"),

@@ -1,20 +1,29 @@
-"""Reads the fields of a document strictly: each must have the right type and range, and unknown fields are an error.
+"""Reads the fields of a document: each must have the right type and range (docs/formats/repository.md, 3).
 
-An unknown field may demand something that this release does not do, so the document cannot be used. New fields come with a
-new format number or a feature name.
+In format 2, an unknown field is ignored. What a reader must understand is named in `features`, and an unknown feature is refused.
+In format 1, any unknown field may demand something that this release does not do, so it is refused.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import UTC, datetime
-from typing import Any
+from datetime import UTC, datetime, timedelta
+from typing import Any, TypeVar
 
 from backstay import errors
 from backstay.crypto.object_encryption import damaged
+from backstay.text.plural import plural
 
-FORMAT = 1
+T = TypeVar("T")
+
+FORMAT_1 = 1
+NEWEST_FORMAT = 2
+FEATURES: frozenset[str] = frozenset()
+"""The features that this release supports."""
+LONGEST_DURATION = 1 << 36
+"""In seconds. Such a duration can be added to any time of today."""
+_HIGHEST = (1 << 63) - 1
 _TIME = "%Y-%m-%dT%H:%M:%S.%fZ"
 _TIME_PATTERN = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z"
 
@@ -22,9 +31,20 @@ _TIME_PATTERN = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6
 class Fields:
     """The fields of one JSON object. Read each field with the method for its type, then call `finish`."""
 
-    def __init__(self, values: Mapping[str, Any], where: str) -> None:
+    def __init__(self, values: Mapping[str, Any], where: str, format: int = FORMAT_1) -> None:
         self._values = dict(values)
         self.where = where
+        self.format = format
+
+    def part(self, values: Mapping[str, Any]) -> Fields:
+        """`values` as fields of the same document."""
+        return Fields(values, self.where, self.format)
+
+    def take_rest(self) -> Mapping[str, Any]:
+        """All fields that were not taken yet, unchecked."""
+        rest = self._values
+        self._values = {}
+        return rest
 
     def has(self, name: str) -> bool:
         """Whether the field exists, for fields that were added after the first release of a document."""
@@ -43,12 +63,30 @@ class Fields:
             raise self._wrong(name)
         return value
 
-    def number(self, name: str, lowest: int = 0, highest: int = (1 << 63) - 1) -> int:
+    def number(self, name: str, lowest: int = 0, highest: int = _HIGHEST) -> int:
         """A whole number within bounds."""
         value = self.take(name)
         if type(value) is not int or not lowest <= value <= highest:
             raise self._wrong(name)
         return value
+
+    def real(self, name: str) -> float:
+        """A number that may have a fraction."""
+        value = self.take(name)
+        if type(value) not in (int, float) or abs(value) > _HIGHEST:
+            raise self._wrong(name)
+        return float(value)
+
+    def duration(self, name: str) -> timedelta:
+        """A whole number of seconds."""
+        return timedelta(seconds=self.number(name, highest=LONGEST_DURATION))
+
+    def choice(self, name: str, meanings: Mapping[str, T]) -> T:
+        """The meaning of a word. An unknown word comes from a later release: as damage, a repair would write it off."""
+        word = self.text(name)
+        if word not in meanings:
+            raise _newer(self.where, f"its field `{name}` has the unknown value {word[:60]!r}")
+        return meanings[word]
 
     def flag(self, name: str) -> bool:
         """A boolean."""
@@ -69,7 +107,7 @@ class Fields:
         value = self.take(name)
         if not isinstance(value, dict):
             raise self._wrong(name)
-        return Fields(value, self.where)
+        return self.part(value)
 
     def optional_object(self, name: str) -> Fields | None:
         """An object or null."""
@@ -80,10 +118,7 @@ class Fields:
 
     def objects(self, name: str) -> list[Fields]:
         """A list of objects."""
-        return [
-            Fields(element, self.where) if isinstance(element, dict) else self._refuse(name)
-            for element in self.list(name)
-        ]
+        return [self.part(element) if isinstance(element, dict) else self._refuse(name) for element in self.list(name)]
 
     def list(self, name: str) -> list[Any]:
         """A list with items of any type."""
@@ -108,13 +143,9 @@ class Fields:
         return value
 
     def finish(self) -> None:
-        """Raise `REPOSITORY_NEWER` if a field was not taken."""
-        if self._values:
-            raise errors.REPOSITORY_NEWER.error(
-                f"this release of backstay cannot read `{self.where}`",
-                where=self.where,
-                why=f"the file has the unknown field `{min(self._values)[:60]}`",
-            )
+        """In format 1, raise `REPOSITORY_NEWER` if a field was not taken."""
+        if self._values and self.format == FORMAT_1:
+            raise _newer(self.where, f"the file has the unknown field `{min(self._values)[:60]}`")
 
     def _refuse(self, name: str) -> Fields:
         raise self._wrong(name)
@@ -123,28 +154,30 @@ class Fields:
         return damaged(self.where, f"its field `{name}` has an invalid value")
 
 
-def open_document(
-    values: Mapping[str, Any], kind: str, where: str, repository: str = "", *, newest: int = FORMAT
-) -> Fields:
-    """The fields of a document, after checking its kind, its format (at most `newest`) and its repository."""
+def open_document(values: Mapping[str, Any], kind: str, where: str, repository: str = "") -> Fields:
+    """The fields of a document, after checking its kind, its format, its features and its repository."""
     fields = Fields(values, where)
     if fields.text("document") != kind:
         raise damaged(where, f"it is not a {kind} document")
-    found = fields.number("format")
-    if not FORMAT <= found <= newest:
-        raise errors.REPOSITORY_NEWER.error(
-            f"this release of backstay cannot read `{where}`",
-            where=where,
-            why=f"the file has format {found}, this release supports formats up to {newest}",
-        )
+    fields.format = fields.number("format")
+    if not FORMAT_1 <= fields.format <= NEWEST_FORMAT:
+        raise _newer(where, f"the file has format {fields.format}, this release supports formats up to {NEWEST_FORMAT}")
+    features = fields.texts("features") if fields.has("features") else ()
+    if unknown := [repr(feature[:60]) for feature in features if feature not in FEATURES]:
+        raise _newer(where, f"the file needs the {plural(len(unknown), 'feature')} {', '.join(unknown[:10])}")
     if repository and fields.text("repository") != repository:
         raise errors.SIGNATURE_WRONG.error(f"`{where}` was copied from another repository", where=where)
     return fields
 
 
-def head_of(kind: str, repository: str) -> dict[str, Any]:
-    """The fields that every document begins with."""
-    return {"document": kind, "format": FORMAT, "repository": repository}
+def head_of(kind: str, repository: str, format: int) -> dict[str, Any]:
+    """The fields that every document of this `format` has."""
+    head = {"document": kind, "format": format, "repository": repository}
+    return head if format == FORMAT_1 else {**head, "features": []}
+
+
+def _newer(where: str, why: str) -> errors.BackstayError:
+    return errors.REPOSITORY_NEWER.error(f"this release of backstay cannot read `{where}`", where=where, why=why)
 
 
 def time_text(time: datetime) -> str:

@@ -23,6 +23,7 @@ from backstay.errors.suggest import advice
 from backstay.repository import object_names
 from backstay.repository.damage_reports import DamageReports
 from backstay.repository.description import Description, Encryption, decode_description, encode_description
+from backstay.repository.document_fields import NEWEST_FORMAT, head_of
 from backstay.repository.lineage.signature_cache import CheckedManifests
 from backstay.repository.losses import Losses
 from backstay.repository.run.reader import missing
@@ -52,6 +53,7 @@ class Founding:
     writers: tuple[TrustedWriter, ...]
     root: SigningKey
     single_writer: bool = False
+    format: int = NEWEST_FORMAT
 
 
 class Repository:
@@ -98,6 +100,15 @@ class Repository:
     def is_sealed(self) -> bool:
         """Whether its objects are encrypted."""
         return self.description.encryption is Encryption.SEALED
+
+    @property
+    def format(self) -> int:
+        """The format of new documents: that of the newest trust document. Older documents keep theirs."""
+        return self.trust.format
+
+    def head_of(self, kind: str) -> dict[str, Any]:
+        """The fields that every new document of this repository has."""
+        return head_of(kind, self.id, self.format)
 
     def add_key(self, key: EpochKey) -> None:
         """Remember the key of the current epoch, so that `key_of` returns it without an identity."""
@@ -217,11 +228,11 @@ def create(
     description = Description(
         entropy(16).hex(), now, founding.encryption, founding.single_writer, (founding.root.public,)
     )
-    trust = Trust(1, now, founding.writers, founding.recipients)
+    trust = Trust(1, now, founding.writers, founding.recipients, format=founding.format)
     keep(Repository(store, description, trust, (), KeyServices({})))
     try:
         store.put(object_names.trust(1), encode_trust(trust, description.repository, "", founding.root))
-        store.put(object_names.DESCRIPTION, encode_description(description, founding.root))
+        store.put(object_names.DESCRIPTION, encode_description(description, founding.root, founding.format))
     except errors.BlobExists as problem:
         raise errors.REPOSITORY_EXISTS.error(
             "another program is creating a repository here", where=store.location

@@ -1,6 +1,6 @@
 """Accepts a loss that `status` shows, in all its places. Holds that a person has made are no part of an event, so they stay.
 
-STATE/clusters/<cluster>/accepted-losses      for the places that are away; each repository that answers has the same lines
+STATE/clusters/<cluster>/accepted-losses      for the places that are away; each repository that answers has them too
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, make_directories, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import advice, fragment
-from backstay.history.acceptance import Acceptance, encode_acceptance
+from backstay.formats.acceptance import Acceptance
+from backstay.history.acceptance import acceptance_of, encode_acceptance
 from backstay.history.events import Event
 from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.retention.break_holds import KeptBackup, open_breaks
@@ -52,18 +53,18 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
     )
 
 
-def encode_for_other_places(status: ClusterStatus, event: Event) -> str:
-    """The note that `event` is accepted. Empty if an earlier event is still open, and no numbers of keys tell the two apart."""
+def note_for_other_places(status: ClusterStatus, event: Event) -> Acceptance | None:
+    """The note that `event` is accepted. None if an earlier event is still open, and no numbers of keys tell the two apart."""
     is_ambiguous = not event.backup.is_deletion and any(one.backup.since < event.backup.since for one in status.events)
-    return "" if is_ambiguous else encode_acceptance(Acceptance.of(status.cluster, event.backup))
+    return None if is_ambiguous else acceptance_of(status.cluster, event.backup)
 
 
-def remember_on_host(access: Access, cluster: str, note: str) -> None:
+def remember_on_host(access: Access, cluster: str, note: Acceptance) -> None:
     """Keep the `note` of an acceptance. After an error, a place that was away may only ask again."""
     file, disk = _notes_file(access, cluster), LocalDisk()
     with suppress(OSError, errors.BackstayError):
         make_directories(disk, file.parent, 0o700)
-        rewrite(disk, file, "\n".join([*noted_on_host(access, cluster), note]).encode(), mode=0o600)
+        rewrite(disk, file, "\n".join([*noted_on_host(access, cluster), encode_acceptance(note)]).encode(), mode=0o600)
 
 
 def noted_on_host(access: Access, cluster: str) -> list[str]:
@@ -84,7 +85,7 @@ def give_up(
     reason: str,
     now: datetime,
     *,
-    note: str = "",
+    note: Acceptance | None = None,
     keys: Sequence[SigningKey] = (),
 ) -> None:
     """Let the backup before a loss expire in one place. Raises the errors of the storage, and `SIGNING_KEY_INVALID`.
@@ -107,4 +108,4 @@ def give_up(
         for hold in (hold for hold in open_breaks(repository) if hold.id == kept.hold):
             release_hold(repository, hold, reason, key, now=now, entropy=os.urandom)
         if note:
-            put_release(repository, Release(time=now, points=(kept.name,), reason=note), key, os.urandom)
+            put_release(repository, Release(time=now, points=(kept.name,), accepted=note), key, os.urandom)

@@ -29,11 +29,12 @@ from backstay.crypto import read_recipients
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
-from backstay.history.acceptance import Acceptance, decode_acceptances, is_accepted_elsewhere
+from backstay.formats.acceptance import Acceptance
+from backstay.history.acceptance import decode_acceptances, is_accepted_elsewhere
 from backstay.history.key_loss import KeyCount
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.notes.releases import read_releases
-from backstay.repository.record.entries import Promise
+from backstay.repository.record.entries import Promise, RepositoryRpo
 from backstay.repository.repository import Documents, Repository
 from backstay.repository.retention.break_holds import LossFinding
 from backstay.resolve.accepted_loss import give_up, noted_on_host
@@ -184,16 +185,18 @@ class Wiring:
     def _acceptances(self, cluster: Cluster, own: str) -> set[Acceptance]:
         """Those that this host remembers, and those in the other repositories that answer soon."""
 
-        def read(copy: RepositoryCopy) -> list[str]:
+        def read(copy: RepositoryCopy) -> list[Acceptance]:
             with copy.opened() as repository:
-                return [release.reason for release in read_releases(repository) if not release.compared_with]
+                notes = [release.accepted for release in read_releases(repository) if not release.compared_with]
+            return [note for note in notes if note is not None and note.cluster == cluster.name]
 
-        promise, notes = promised_to(cluster), noted_on_host(self.access, cluster.name)
+        promise = promised_to(cluster)
+        accepted = decode_acceptances(noted_on_host(self.access, cluster.name), cluster.name)
         others = (copy for copy in self.copies(cluster, promise) if copy.name != own)
         jobs = {copy.name: partial(read, copy) for copy in others if isinstance(copy, RepositoryCopy)}
-        for reasons in ThreadedWorkers().work(jobs, promise.reach.total_seconds()).values():
-            notes += reasons if isinstance(reasons, list) else ()
-        return decode_acceptances(notes, cluster.name)
+        for notes in ThreadedWorkers().work(jobs, promise.reach.total_seconds()).values():
+            accepted.update(notes if isinstance(notes, list) else ())
+        return accepted
 
     @contextmanager
     def _open_destination(self, location: str, retry_policy: RetryPolicy) -> Iterator[Destination]:
@@ -219,7 +222,7 @@ def recorded_promise(cluster: Cluster, promise: Promised) -> Promise:
         rpo=_whole_seconds(promise.rpo),
         rto=_whole_seconds(promise.rto),
         retention="; ".join((cluster.tier.kept, *exceptions)),
-        repositories=tuple((name, _whole_seconds(promise.rpo_of(name))) for name in cluster.places),
+        repositories=tuple(RepositoryRpo(name, _whole_seconds(promise.rpo_of(name))) for name in cluster.places),
     )
 
 

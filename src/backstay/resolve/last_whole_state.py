@@ -25,7 +25,6 @@ from weakref import WeakKeyDictionary
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.formats.break_kind import decode_hold_reason
 from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents, deletions_around
 from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
@@ -180,7 +179,7 @@ class StateSearch:
     ) -> tuple[LostObjects, ...]:
         """Looks back to the newest backup, or to the one before an earlier deletion of which `status` still warns."""
         repository, timeline = self._repository, self._timeline
-        holds = (hold for hold in open_breaks(repository) if decode_hold_reason(hold.reason).is_deletion)
+        holds = (hold for hold in open_breaks(repository) if hold.is_for_deletion)
         held = {point for hold in holds if not has_most_keys_back(repository, hold) for point in hold.points}
         reported = [
             timeline.facts(point).revision

@@ -72,15 +72,15 @@ def planned_repair(
             recipients={recipient_id(identity.public) for identity in access.identities()},
             progress=progress,
         )
-        is_copy = _is_copy(state, access)
+        is_copy = is_only_copy(state, access)
         transfers = () if is_copy else _transfers(repository, plan, access, reporter, stack)
         yield PlannedRepair(
             repository=repository, plan=plan, transfers=transfers, is_copy=is_copy, hides_versions=versions is None
         )
 
 
-def _is_copy(state: WriterState, access: Access) -> bool:
-    """A copy has taken over if it has got a backup, or if backstay.toml sends the backups of a cluster there."""
+def is_only_copy(state: WriterState, access: Access) -> bool:
+    """Whether `state` is that of a copy which has not taken over: it has got no backup, and backstay.toml sends none there."""
     is_in_use = access.named is not None and access.named.configuration.clusters_of(access.named.entry.name)
     return isinstance(state, StateOfCopy) and not state.has_backups and not is_in_use
 
@@ -103,7 +103,7 @@ def _open_with_replacements(
         state = state_at(access, own_id, view.location)
         on_host = state.root_documents()
         overlay_documents(view, [*filter(None, [on_host]), *versions, *copies], (*ROOT_DOCUMENTS, holds.PREFIX), own_id)
-        if not _is_copy(state, access):  # a copy that takes over may lack the last changes of the trust
+        if not is_only_copy(state, access):  # a copy that takes over may lack the last changes of the trust
             overlay_documents(view, [*filter(None, [state.original.root_documents()])], ROOT_DOCUMENTS, own_id)
     identities = access.identities()
     try:

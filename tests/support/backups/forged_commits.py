@@ -15,7 +15,7 @@ from pathlib import Path
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
-from backstay.repository.document_fields import head_of, time_text
+from backstay.repository.document_fields import time_text
 from backstay.repository.lineage.catalogue import Lineage, head_number, read_catalogue
 from backstay.repository.lineage.commit import put_slots
 from backstay.repository.lineage.maintenance_changes import (
@@ -146,7 +146,7 @@ class Forger:
     def release(self, holds: Sequence[str]) -> None:
         """Holds are released, long ago."""
         for hold in holds:
-            document = head_of("hold-release", self.repository.id) | {
+            document = self.repository.head_of("hold-release") | {
                 "id": hold,
                 "time": time_text(self._place.now.replace(year=2000)),
                 "reason": "forged",

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from backstay.repository.record.entries import Entry, Kind, Promise
+from backstay.repository.record.entries import Entry, Kind, Promise, RepositoryRpo
 from backstay.repository.record.segments import append, delete_covered
 from tests.support.backups.sample_repository import SampleRepository
 
 HOURS = 365 * 24
 _HOUR, _KEPT = timedelta(hours=1), timedelta(days=30)
-_PROMISE = Promise(rpo=_HOUR, rto=_HOUR / 4, retention="30d", repositories=(("near", _HOUR),))
+_PROMISE = Promise(rpo=_HOUR, rto=_HOUR / 4, retention="30d", repositories=(RepositoryRpo("near", _HOUR),))
 
 
 def record_year(place: SampleRepository, end: datetime, *, hours_at_once: int = 1) -> None:

@@ -24,9 +24,11 @@ from backstay.formats.hashkv import RecordPage, hash_kv
 from backstay.formats.mvcc import KeyValue, RevisionKey
 from backstay.repository.archive.history import Archived
 from backstay.repository.description import Encryption
+from backstay.repository.document_fields import NEWEST_FORMAT
 from backstay.repository.external_sort import RecordSorter, by_revision
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest
+from backstay.repository.lineage.public_facts import NO_FACTS
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.reader import PointReader
@@ -170,7 +172,13 @@ class SampleRepository:
     """A repository in a store, with the keys of everybody. Its clock, which the store has too, goes on by itself."""
 
     def __init__(
-        self, store: BlobStore | None = None, *, seed: int = 1, plaintext: bool = False, spill: Path | None = None
+        self,
+        store: BlobStore | None = None,
+        *,
+        seed: int = 1,
+        plaintext: bool = False,
+        spill: Path | None = None,
+        format: int = NEWEST_FORMAT,
     ) -> None:
         self.clock = SetClock()
         self.store = store if store is not None else MemoryStore(self.clock)
@@ -189,6 +197,7 @@ class SampleRepository:
                 () if plaintext else recipients,
                 (TrustedWriter(self.writer.public, "host"),),
                 self.root,
+                format=format,
             ),
             now=self.now,
             entropy=self.entropy,
@@ -197,6 +206,7 @@ class SampleRepository:
         self.memory: WriterMemory | None = None
         self.described = {"kind": "test"}
         self.cluster = "prod"
+        self.public = NO_FACTS
         self.tags: tuple[str, ...] = ()
         self.archived: Callable[[WriterMemory, int], Archived | None] = lambda memory, revision: None
         """Returns the batches since the last backup of the host."""
@@ -248,6 +258,7 @@ class SampleRepository:
                 HashFacts(cluster.hash_kv(), cluster.revision, cluster.compact_revision),
                 self.described,
                 tags=self.tags,
+                public=self.public,
                 archived=self.archived,
             ),
             self.memory,

@@ -18,6 +18,11 @@ def forget_daily_keys(state: Path) -> None:
         key.unlink()
 
 
+def files_in(place: Path) -> dict[str, bytes]:
+    """The content of each file of a repository, by its name."""
+    return {str(path.relative_to(place)): path.read_bytes() for path in place.rglob("*") if path.is_file()}
+
+
 class RepositoryCli:
     """A directory with a repository's place, keys and state, and the commands with it."""
 
@@ -44,6 +49,9 @@ class RepositoryCli:
 
     def found(self) -> None:
         assert self.run("init", self.place, "--new-identity", self.key, "--recovery-kit", self.kit) == 0, self.err
+
+    def upgrade_format(self) -> Any:
+        return self.json("repair", self.place, "--upgrade-format", "--root-key", self.kit, "--yes")
 
     def back_up(self, cluster: Cluster, *options: object) -> Any:
         path = cluster.file(self.directory / f"{cluster.revision}.db")

@@ -7,12 +7,14 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble
+from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble, RepositoryRpo
 from backstay.repository.record.segments import append
 from tests.support.backups.sample_repository import BEGIN, SampleRepository, small_history
 
 HOUR = timedelta(hours=1)
-PROMISE = Promise(rpo=HOUR, rto=HOUR / 4, retention="30d", repositories=(("near", HOUR), ("far", HOUR)))
+PROMISE = Promise(
+    rpo=HOUR, rto=HOUR / 4, retention="30d", repositories=(RepositoryRpo("near", HOUR), RepositoryRpo("far", HOUR))
+)
 TROUBLE = RecordedTrouble(code="attempt-failed", repository="far", cause="storage-full")
 ENTRIES = (
     Entry(kind=Kind.BACKUP, time=BEGIN, host="cp1", subject="0123456789abcdef-1", milliseconds=800),

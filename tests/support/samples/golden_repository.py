@@ -6,6 +6,7 @@ python -m tests.support.samples.golden_repository DIRECTORY
 from __future__ import annotations
 
 import json
+import os
 import sys
 from dataclasses import replace
 from datetime import timedelta
@@ -49,7 +50,10 @@ def write(directory: Path) -> None:
         repo.fade(repo.catalogue().points[:1])
         assert repo.merge().rows == 1
         # The files have this machine's times.
-        repo.now = SystemClock().now() + timedelta(days=9)
+        repo.now = SystemClock().now()
+        written = (repo.now - timedelta(days=9)).timestamp()
+        for path in (directory / name).rglob("*"):
+            os.utime(path, (written, written))
         assert repo.sweep().points
         (directory / f"memory-{name}").write_bytes(b"".join(encode_memory(memory)))
         (directory / "identity").write_text(repo.recovery.secret + "\n")

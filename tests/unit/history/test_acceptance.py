@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from backstay.formats.break_kind import BreakKind
-from backstay.history.acceptance import Acceptance, decode_acceptances, encode_acceptance, is_accepted_elsewhere
+from backstay.history.acceptance import acceptance_of, decode_acceptances, encode_acceptance, is_accepted_elsewhere
 from backstay.repository.retention.break_holds import KeptBackup
 
 
@@ -37,10 +37,10 @@ def loss(first_night: int, last_night: int, *counts: int) -> KeptBackup:
     ],
 )
 def test_only_the_same_loss_is_accepted(own: KeptBackup, accepted: list[KeptBackup], expected: bool) -> None:
-    assert is_accepted_elsewhere(own, [Acceptance.of("shop", one) for one in accepted], 0.5) is expected
+    assert is_accepted_elsewhere(own, [acceptance_of("shop", one) for one in accepted], 0.5) is expected
 
 
 def test_only_sound_notes_about_the_same_cluster_count() -> None:
-    own, other = (Acceptance.of(cluster, loss(1, 2, 100, 40)) for cluster in ("shop", "pay"))
+    own, other = (acceptance_of(cluster, loss(1, 2, 100, 40)) for cluster in ("shop", "pay"))
     lines = [encode_acceptance(own), encode_acceptance(other), encode_acceptance(own)[:-9], "cleaned up"]
     assert decode_acceptances(lines, "shop") == {own}

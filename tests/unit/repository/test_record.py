@@ -10,7 +10,7 @@ import pytest
 from backstay.backups.copy.transfer import copy_repository
 from backstay.crypto.signatures import SigningKey
 from backstay.repository.record import segments
-from backstay.repository.record.entries import Entry, Kind
+from backstay.repository.record.entries import Entry, Kind, encode_entry
 from backstay.repository.record.segments import Record, append, delete_covered, read_record
 from backstay.repository.repository import open_repository
 from backstay.repository.trust.documents import TrustedWriter
@@ -88,7 +88,7 @@ def test_a_missing_file_is_counted(repo: SampleRepository) -> None:
 def test_a_sweep_brings_back_the_entries_that_a_merge_has_left_out(repo: SampleRepository) -> None:
     written = append_hours(repo, 3)
     covers = [name.rpartition("/")[2] for name in names(repo)]
-    segments._put(repo.repository(), "prod", 3, 1, [backup(0)], covers, SECOND)
+    segments._put(repo.repository(), "prod", 3, 1, [encode_entry(backup(0))], covers, SECOND)
     delete_covered(repo.repository(), repo.writer)
     assert read_record(repo.repository(), "prod") == written
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
@@ -20,7 +19,6 @@ from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.policy.three_two_one import CopyStorage
-from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.repository import Repository
@@ -56,15 +54,7 @@ def repo(tmp_path: Path) -> MaintainedRepository:
     return repo
 
 
-def test_a_document_with_roles_has_a_format_of_its_own_and_one_without_them_stays_as_it_was(
-    repo: MaintainedRepository,
-) -> None:
-    def document(number: int) -> dict[str, object]:
-        fields: dict[str, object] = json.loads(b"".join(repo.store.get(object_names.trust(number))).split(b"\n")[0])
-        return fields
-
-    assert [document(number)["format"] for number in (1, 2)] == [1, 2]
-    assert "only_backs_up" not in json.dumps(document(1))
+def test_only_the_named_writer_maintains(repo: MaintainedRepository) -> None:
     assert [each.maintains for each in repo.opened().trust.writers] == [False, True]
 
 

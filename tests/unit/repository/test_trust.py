@@ -75,19 +75,19 @@ def test_trust_that_is_not_signed_by_the_root_or_lacks_a_link_is_refused() -> No
 @pytest.mark.parametrize(
     "change",
     [
-        lambda fields: fields.update(format=2),
+        lambda fields: fields.update(format=3),
         lambda fields: fields.update(features=["log-runs"]),
         lambda fields: fields.update(surprise=1),
     ],
     ids=["format", "feature", "field"],
 )
 def test_a_newer_repository_is_refused_and_says_what_is_newer(change: Callable[[dict[str, Any]], None]) -> None:
-    repo = SampleRepository()
+    repo = SampleRepository(format=1)
     store = resigned(repo, object_names.DESCRIPTION, repo.root, change)
     with pytest.raises(BackstayError) as raised:
         open_repository(store, ())
     assert raised.value.kind is errors.REPOSITORY_NEWER
-    assert any(word in str(raised.value) for word in ("2", "log-runs", "surprise"))
+    assert any(word in str(raised.value) for word in ("3", "log-runs", "surprise"))
 
 
 @pytest.mark.parametrize("name", ["document", "repository", "lineage", "runs", "time", "private", "sequence"])

@@ -339,8 +339,12 @@ def _breaks_and_recoveries(entries: Sequence[Entry]) -> Iterator[Event]:
                 groups.append([entry])
         for group in groups:
             event = replace(_event(event_kind, group), end=group[0].time, count=1)
-            loss = next((entry for entry in group if entry.previous is not None), None)
-            yield event if loss is None else replace(event, restored_time=loss.previous, last_discarded=loss.made)
+            loss = next((entry for entry in group if entry.restored is not None), None)
+            yield (
+                event
+                if loss is None
+                else replace(event, restored_time=loss.restored, last_discarded=loss.last_discarded)
+            )
 
 
 def _write_offs(entries: Sequence[Entry]) -> Iterator[Event]:

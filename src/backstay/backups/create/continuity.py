@@ -13,7 +13,7 @@ from functools import partial
 from backstay import errors
 from backstay.backups.create.host_state import WriterState
 from backstay.crypto.signatures import SigningKey
-from backstay.formats.break_kind import BreakKind, is_suspicion_hold
+from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import NOT_COMPARED, Outcome
 from backstay.history.breaks import (
     Break,
@@ -50,7 +50,6 @@ from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.break_holds import (
-    RECOVERED,
     open_breaks,
     put_break_hold,
     read_break_holds,
@@ -345,13 +344,19 @@ def release_settled_breaks(
         return
     with contextlib.suppress(errors.BackstayError):
         for hold in open_breaks(repository, cluster):
+            recovery = ""
             if hold.points == (returned_to,):
                 reason = "etcd has the data of this backup again"
             elif _is_settled(repository, hold, state, host, cluster, max_key_loss):
-                reason = RECOVERED + state.recoveries[-1].member
+                recovery = state.recoveries[-1].member
+                reason = _recovery_reason(state)
             else:
                 continue
-            release_hold(repository, hold, reason, host.maintaining_key(), now=now, entropy=entropy)
+            release_hold(repository, hold, reason, host.maintaining_key(), now=now, entropy=entropy, recovery=recovery)
+
+
+def _recovery_reason(state: Fingerprint) -> str:
+    return f"the cluster was recovered as member {state.recoveries[-1].member}"
 
 
 def _is_settled(
@@ -360,7 +365,7 @@ def _is_settled(
     """Whether a recovery has decided about the break of `hold`, and this host may act on that."""
     if not all(is_accepted(state, point, max_key_loss) for point in hold.points):
         return False
-    if is_suspicion_hold(hold.reason):
+    if hold.is_suspicion:
         own = (backup.fingerprint() for backup in host.last_backups(cluster).read() if backup.id == hold.points[0])
         if not ends_suspicion(state, hold.points[0], next(own, None), max_key_loss):
             return False
@@ -399,7 +404,7 @@ def release_recovered(
         waiting = uncompared_points(repository, catalogue)
         points = (point for point in catalogue.points if point.id in waiting and point.cluster == new.cluster)
         if decided := tuple(point.id for point in points if is_released(point)):
-            release = Release(new.time, decided, new.id, RECOVERED + new.state.recoveries[-1].member)
+            release = Release(new.time, decided, new.id, _recovery_reason(new.state))
             put_release(repository, release, key, entropy)
 
 

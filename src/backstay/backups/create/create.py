@@ -48,6 +48,7 @@ from backstay.repository.compression import BASE_LEVEL, pack
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
+from backstay.repository.lineage.public_facts import PublicFacts
 from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.incremental import newest_lineage
@@ -234,8 +235,7 @@ def _commit(
         lineage=lineage,
         differs=options.differs or continuity.differs,
         next_lineage=continuity.lineage,
-        assessment=assessment,
-        comparison=compared.comparison,
+        public=PublicFacts(comparison=compared.comparison, assessment=assessment),
         archived=SpooledHistory(archive_directory(state.directory, cluster), repository, clock, patience),
     )
     writer = Writer(key, state.epoch(repository, now, entropy), now, entropy, source.scratch, progress, options.rule)

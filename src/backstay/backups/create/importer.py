@@ -35,6 +35,7 @@ from backstay.formats.assessment import Assessment
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Catalogue, is_authorized, read_catalogue, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
+from backstay.repository.lineage.public_facts import PublicFacts
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.writer import back_up
 from backstay.repository.points.writer_state import WriterMemory
@@ -284,7 +285,7 @@ def _import(
         HashFacts(proven.hash, proven.revision, proven.compact_revision),
         {"kind": "import", "name": file.path.name, "time": file.time_source.value},
         lineage=destination.lineage,
-        assessment=Assessment(current=assessment_beside(file.path).current),
+        public=PublicFacts(assessment=Assessment(current=assessment_beside(file.path).current)),
         confirm=partial(destination.others.refuse, writer.now),
     )
     return back_up(repository, store, classification, draft, memory, writer)

@@ -44,4 +44,4 @@ def _with_discarded(entry: Entry, recovery: RecoveryRecord) -> Entry:
         end = None if recovery.lost_seconds is None else begin + timedelta(seconds=recovery.lost_seconds)
     except (ValueError, OverflowError):  # the time is empty if nothing was discarded
         return entry
-    return replace(entry, previous=begin, made=end)
+    return replace(entry, restored=begin, last_discarded=end)

@@ -6,14 +6,13 @@ A hold may have the last backups of several hosts. Each host stores a release fo
 from __future__ import annotations
 
 from backstay.backups.create.host_state import WriterState
-from backstay.formats.break_kind import decode_hold_reason
 from backstay.history.deletions import KEPT_AFTER_RESTORE
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import held_before_breaks
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.releases import Release, put_release, read_releases
 from backstay.repository.repository import Entropy, Repository
-from backstay.repository.retention.break_holds import ALL_BACK, MOSTLY_BACK, open_breaks, same_holds
+from backstay.repository.retention.break_holds import open_breaks, same_holds
 from backstay.repository.retention.holds import Hold, put_hold, release_hold
 
 _RESTORED = "the keys that were deleted after this backup are back"
@@ -24,26 +23,30 @@ def settle_deletions(
 ) -> None:
     """Compare the `new` backup with each open deletion of its cluster. Raises the errors of the storage and of writing."""
     host = state.last_backups(new.cluster)
-    holds = [hold for hold in open_breaks(repository, new.cluster) if decode_hold_reason(hold.reason).is_deletion]
+    holds = [hold for hold in open_breaks(repository, new.cluster) if hold.is_for_deletion]
     host.deletions.keep_only([point for hold in holds for point in hold.points])
     if not holds:
         return
-    told = {(release.reason, point) for release in read_releases(repository) for point in release.points}
+    told = {
+        (point, release.most_keys_back, release.all_keys_back)
+        for release in read_releases(repository)
+        for point in release.points
+    }
 
-    def tell(reason: str, point: str) -> None:
-        if (reason, point) not in told:
-            release = Release(time=new.time, points=(point,), compared_with=new.id, reason=reason)
+    def tell(point: str, *, most_keys_back: str = "", all_keys_back: str = "") -> None:
+        if (point, most_keys_back, all_keys_back) not in told:
+            release = Release(new.time, (point,), new.id, most_keys_back=most_keys_back, all_keys_back=all_keys_back)
             put_release(repository, release, state.signing_key(), entropy)
-            told.add((reason, point))
+            told.add((point, most_keys_back, all_keys_back))
 
     for hold in holds:
         with_repaired = [hold, *same_holds(hold, holds)]
         for deletion in host.follow_deletions(hold.points, new, max_key_loss):
             for same in with_repaired if deletion.restored is not None else ():
-                tell(MOSTLY_BACK + same.id, deletion.backup)
+                tell(deletion.backup, most_keys_back=same.id)
             if not deletion.missing:
-                tell(ALL_BACK + hold.id, deletion.backup)
-        cleared = {point for reason, point in told if reason == ALL_BACK + hold.id}
+                tell(deletion.backup, all_keys_back=hold.id)
+        cleared = {point for point, _, all_keys_back in told if all_keys_back == hold.id}
         if cleared and cleared >= held_before_breaks([hold], read_catalogue(repository)):
             _replace_holds(repository, with_repaired, state, new, entropy)
 

@@ -104,6 +104,7 @@ def _close_gap(repository: Repository, gap: ManifestRange, key: SigningKey, *, c
         runs=(),
         slots=(),
         sealed=b"",
+        format=repository.format,
         writer=key.public,
         change=Recall(points=(), reason=_REASON),
     )

@@ -170,8 +170,7 @@ def _transfer_backup(
                 tags=point.facts.tags,
                 companions=_companions(point),
                 lineage=writer.entropy(8).hex(),
-                assessment=transfer.point.assessment,
-                comparison=Comparison(Outcome.REPLACES, lost),
+                public=transfer.point.public._replace(comparison=Comparison(Outcome.REPLACES, lost)),
             )
             return back_up(repository, store, classification, draft, previous, replace(writer, now=transfer.point.time))
 

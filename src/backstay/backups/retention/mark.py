@@ -199,6 +199,7 @@ def commit_change(
         runs=runs,
         slots=slots,
         sealed=b"",
+        format=repository.format,
         change=change,
     )
     try:

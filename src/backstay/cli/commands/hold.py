@@ -191,7 +191,7 @@ def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str,
 
 
 def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason: str) -> int:
-    from backstay.resolve.accepted_loss import choose_event, encode_for_other_places, give_up, remember_on_host
+    from backstay.resolve.accepted_loss import choose_event, give_up, note_for_other_places, remember_on_host
 
     statuses, access = _read_statuses(call, cluster)
     unread = [(copy.name, copy.failure) for status in statuses for copy in status.copies if copy.failure is not None]
@@ -200,7 +200,7 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
     status, event = choose_event(statuses, at)
     locations = {copy.name: copy.location for copy in status.copies}
     failures = {name: problem for name, problem in unread if name in locations}
-    note = "" if call.dry_run else encode_for_other_places(status, event)
+    note = None if call.dry_run else note_for_other_places(status, event)
     for finding, kept in () if call.dry_run else event.kept.items():
         try:
             give_up(kept, locations[finding.subject], access, reason, call.now(), note=note)

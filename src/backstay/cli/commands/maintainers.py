@@ -13,6 +13,7 @@ from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
+from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.write_offs import countersign
 from backstay.repository.repository import Repository
@@ -46,9 +47,9 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
     backstay then refuses deletions by other hosts; the storage's permissions do not change. Without a WRITER, the command lists
     each host's rights. Until you name a maintainer, every host may maintain REPO.
 
-    Once REPO has a maintainer, backstay 0.1.0 may be unable to use it. So the first time, the command lists all hosts that write
-    to REPO, and changes nothing until you confirm with --hosts-upgraded that they are upgraded. Also upgrade the hosts that copy
-    REPO or only restore from it.
+    Once a repository of format 1 has a maintainer, backstay 0.1.0 may be unable to use it. So the first time, the command lists
+    all hosts that write to it, and changes nothing until you confirm with --hosts-upgraded that they are upgraded. Also upgrade
+    the hosts that copy it or only restore from it.
     """
     with call.opened() as opened:
         trusted = [writer for writer in opened.trust.writers if writer.revoked is None]
@@ -64,7 +65,8 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
         root = read_root_key(root_key)
         require_root(opened, root)
         after = with_maintainers(read_catalogue(opened), opened.trust.writers, _keys(opened, trusted, writers))
-        hosts = [] if opened.trust.has_roles else [writer.label for writer in trusted]
+        may_have_old_hosts = opened.format == FORMAT_1 and not opened.trust.has_roles
+        hosts = [writer.label for writer in trusted] if may_have_old_hosts else []
         if hosts and not (hosts_upgraded or call.dry_run):
             raise errors.HOSTS_NOT_UPGRADED.error(
                 f"nothing was changed, because these hosts may run an old release of backstay: {', '.join(hosts)}",

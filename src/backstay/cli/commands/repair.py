@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
+from backstay.cli.commands.repair_format import switch_format
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import ask_password, connection_options, switch_option
 from backstay.cli.output.backups import time_plain
@@ -29,6 +30,7 @@ from backstay.resolve.repository_repair import PlannedRepair, planned_repair
     backstay repair near --dry-run
     backstay repair near --identity operator.key
     backstay repair /mnt/backups --copy s3://bucket/etcd --from live
+    backstay repair near --upgrade-format --root-key recovery.txt
     """,
     changes=True,
     asks=True,
@@ -53,6 +55,16 @@ from backstay.resolve.repository_repair import PlannedRepair, planned_repair
     "--versions-checked",
     help="Write off lost files although the bucket's older versions cannot be listed: you have looked, and they are not there.",
 )
+@switch_option(
+    "--upgrade-format",
+    help="Only switch REPO to the newest format, which backstay 0.7.0 and earlier cannot use. No backup is rewritten.",
+)
+@click.option(
+    "--root-key",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="For --upgrade-format: the recovery kit of REPO.",
+)
 def command(
     call: RepositoryCall,
     *,
@@ -60,6 +72,8 @@ def command(
     source: str,
     cluster: str,
     versions_checked: bool,
+    upgrade_format: bool,
+    root_key: Path | None,
     connection: ConnectionSettings,
 ) -> int:
     """Repair REPO: read every file, take damaged ones from other copies, write off what is lost, and make a full backup.
@@ -71,6 +85,16 @@ def command(
 
     The exit status is 4 if damage is left, and 3 if a new backup could not be made, the next one would fail, or etcd has lost data.
     """
+    if upgrade_format:
+        if copies or source or cluster or versions_checked:
+            raise errors.USAGE.error(
+                "--upgrade-format cannot be combined with --copy, --from, --cluster or --versions-checked",
+                next_step="repair the repository first, and then switch its format",
+            )
+        switch_format(call, root_key)
+        return ExitStatus.OK
+    if root_key is not None:
+        raise errors.USAGE.error("--root-key is only for --upgrade-format", next_step="for a repair, leave it out")
     if cluster:
         require_cluster(cluster)
     request = BackupRequest(

@@ -17,7 +17,6 @@ from backstay.backups.restore.restore import plan_restore, restore
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
-from backstay.formats.break_kind import is_suspicion_hold
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import points_before_gaps, released_backups
 from backstay.history.spares import lineages_of_spares
@@ -71,7 +70,7 @@ class Backups:
             for hold in read_break_holds(self.repository):
                 if hold.release is None or recovery_that_released(hold) in self.rolled_back:
                     held.update(hold.points)
-                    if not is_suspicion_hold(hold.reason) and not has_most_keys_back(self.repository, hold):
+                    if not hold.is_suspicion and not has_most_keys_back(self.repository, hold):
                         proven.update(hold.points)
         uncompared = {
             point.id

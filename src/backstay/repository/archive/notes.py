@@ -21,7 +21,7 @@ from backstay import errors
 from backstay.crypto.object_encryption import damaged
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, open_document
+from backstay.repository.document_fields import FORMAT_1, Fields, head_of, open_document
 from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -52,9 +52,9 @@ class Notes:
 
 
 def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
-    """The signed document."""
+    """The signed document. It is part of a data file, and data files are the same in both formats of a repository."""
     return sign_document(
-        head_of(_KIND, repository)
+        head_of(_KIND, repository, FORMAT_1)
         | {
             "lineage": notes.lineage,
             "from": notes.start,

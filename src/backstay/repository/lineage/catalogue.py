@@ -300,6 +300,8 @@ def _read_chain(
     if lacks_beginning and not is_end and not (follows_gap and ignored and ignored[0].sequence == first):
         floor = floor_of(manifests)
         if floor is None or floor.sequence < first or read.get(floor.sequence) != floor.sha256:
+            if isinstance(damage, errors.RepositoryNewer):  # the floor may be in the manifests that were not read
+                return Lineage(lineage, (), damage)
             return Lineage(lineage, (), _absent(lineage, first - 1))
     return Lineage(lineage, tuple(manifests), damage, tuple(ignored), bridged=tuple(bridged))
 

@@ -29,22 +29,22 @@ from backstay.crypto.object_encryption import (
     decode_trailer,
 )
 from backstay.crypto.signatures import SigningKey, parse_object, read_document, sign_document
-from backstay.formats.assessment import Assessment, decode_assessment
-from backstay.formats.comparison import Comparison, Outcome, decode_comparison
-from backstay.repository import object_names
+from backstay.formats.assessment import Assessment
+from backstay.formats.comparison import Comparison, Outcome
+from backstay.repository import format_1, object_names
 from backstay.repository.compression import pack, unpack
-from backstay.repository.document_fields import Fields, head_of, open_document, time_text
+from backstay.repository.document_fields import FORMAT_1, Fields, head_of, open_document, time_text
 from backstay.repository.lineage.maintenance_changes import KINDS, Change, Merge, decode_change, encode_change
+from backstay.repository.lineage.public_facts import NO_FACTS, PublicFacts, decode_public_facts
 from backstay.repository.lineage.references import RunReference as RunReference
 from backstay.repository.lineage.references import SlotReference as SlotReference
 from backstay.repository.lineage.references import parse_manifest, runs_in, slots_in
 from backstay.repository.points.merge import CompactionRule
 from backstay.repository.run.reader import Keys
+from backstay.repository.typed_fields import encode_fields
 from backstay.runtime.quick_dataclass import dataclass
 
 BACKUP = "backup"
-_SALT = slice(24, 56)
-"""The place of the salt in the header of a sealed object."""
 _CLUSTER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 _ANY_CLUSTER = r"[^\x00-\x1f\x7f]+"
 """The cluster names that are accepted when a manifest is read: releases up to commit 6084967 allowed any name."""
@@ -136,6 +136,8 @@ class Manifest:
     writer: str = ""
     sha256: str = field(default="", compare=False)
     change: Change | None = None
+    format: int = FORMAT_1
+    public: PublicFacts = NO_FACTS
     is_state_only: bool = field(default=False, compare=False)
     may_lack_history: bool = field(default=False, compare=False)
     """Whether a sweep has listed its history runs. They may still exist if the point was recalled in time."""
@@ -160,12 +162,12 @@ class Manifest:
     @property
     def comparison(self) -> Comparison | None:
         """What the writer has found when it compared this backup with its last one. None for backups of earlier releases."""
-        return decode_comparison(self.sealed[_SALT])
+        return self.public.comparison
 
     @property
     def assessment(self) -> Assessment:
         """Whether the writer has found this backup current, readable and complete."""
-        return decode_assessment(self.sealed[_SALT])
+        return self.public.assessment
 
     @property
     def original(self) -> tuple[str, int]:
@@ -223,15 +225,16 @@ def open_facts(manifest: Manifest, repository: str, keys: Keys) -> PointFacts:
         raise damaged(where, "its private part is not an encrypted manifest")
     seal = SealReader(header, repository, keys(header.epoch, where), where)
     content = seal.open(0, data[HEADER_SIZE + LENGTH_SIZE : -TRAILER_SIZE], is_last=True)
-    return _facts(Fields(parse_object(unpack(content, where), where), where))
+    return _facts(Fields(parse_object(unpack(content, where), where), where, manifest.format))
 
 
 def encode_manifest(manifest: Manifest, repository: str, key: SigningKey) -> bytes:
     """The document, signed by the writer."""
     parent = manifest.parent
     change = {} if manifest.change is None else {"change": encode_change(manifest.change)}
+    public = {} if manifest.format == FORMAT_1 or manifest.kind != BACKUP else encode_fields(manifest.public)
     return sign_document(
-        head_of("manifest", repository)
+        head_of("manifest", repository, manifest.format)
         | {
             "lineage": manifest.lineage,
             "sequence": manifest.sequence,
@@ -245,7 +248,8 @@ def encode_manifest(manifest: Manifest, repository: str, key: SigningKey) -> byt
             "slots": [{"name": slot.name, "size": slot.size, "sha256": slot.sha256} for slot in manifest.slots],
             "private": base64.b64encode(manifest.sealed).decode(),
         }
-        | change,
+        | change
+        | public,
         key,
     )
 
@@ -273,6 +277,8 @@ def decode_manifest(
             where=where,
             why=f"the file has the unknown kind `{kind}`",
         )
+    sealed = _base64(fields)
+    public = format_1.decode_salt(sealed[format_1.SALT]) if fields.format == FORMAT_1 else decode_public_facts(fields)
     manifest = Manifest(
         lineage,
         sequence,
@@ -284,10 +290,12 @@ def decode_manifest(
         fields.number("trust", 1),
         runs_in(fields),
         slots_in(fields),
-        _base64(fields),
+        sealed,
         document.key,
         sha256,
         None if kind == BACKUP else decode_change(kind, sequence, fields.object("change")),
+        fields.format,
+        public,
     )
     if parent is not None:
         parent.finish()

@@ -91,7 +91,7 @@ def _read(fields: Fields, name: str, read: Callable[[Fields], Any]) -> tuple[Any
     value = fields.take(name)
     if isinstance(value, tuple):  # `parse_manifest` has decoded the list already
         return value
-    return tuple(read(element) for element in Fields({name: value}, fields.where).objects(name))
+    return tuple(read(element) for element in fields.part({name: value}).objects(name))
 
 
 def _run(fields: Fields) -> RunReference:

@@ -12,7 +12,7 @@ from backstay.crypto.signatures import read_document
 from backstay.repository.document_fields import Fields, open_document
 from backstay.repository.repository import Repository
 
-_INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong, errors.RepositoryNewer)
+_INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong)
 
 
 class Dated(Protocol):
@@ -46,7 +46,7 @@ def read_notes(
     """Pairs of object name and note, oldest first: the notes of this kind below `prefix` whose object names match `name`.
 
     `decode` gets the fields and the label of the signer. Notes that are damaged, untrusted or deleted meanwhile are left out; the
-    storage's own errors are raised.
+    storage's own errors are raised. So is `REPOSITORY_NEWER`: if a newer tag were left out, its name would mean an older backup.
     """
 
     def signed_note(where: str, data: bytes) -> tuple[str, Note | None]:

@@ -18,7 +18,7 @@ from backstay.crypto.key_slots import SlotIdentity, open_epoch
 from backstay.crypto.object_encryption import EpochId, EpochKey, decode_header
 from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, time_text
+from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest, open_facts
@@ -112,7 +112,7 @@ def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy:
             why=f"the result must be signed by a trusted host or by the root key, but the signing key in use is {key.public}",
         )
     document = sign_document(
-        head_of("proof", repository.id)
+        repository.head_of("proof")
         | {
             "time": time_text(proof.time),
             "recipients": [

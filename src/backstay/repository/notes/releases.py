@@ -14,33 +14,38 @@ from datetime import datetime
 from typing import NamedTuple
 
 from backstay.crypto.signatures import SigningKey, sign_document
-from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, time_text
+from backstay.formats.acceptance import Acceptance
+from backstay.repository import format_1, object_names
+from backstay.repository.document_fields import FORMAT_1, Fields
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
+from backstay.repository.typed_fields import decode_fields, encode_fields
 
 _KIND = "release"
 _NAME = re.compile(rf"{object_names.RELEASES}[0-9a-f]{{16}}")
 
 
 class Release(NamedTuple):
-    """`compared_with` is the later backup that showed no break; empty if a person has decided."""
+    """The stored fields of a release. `compared_with` is the later backup that showed no break; empty if a person has decided."""
 
     time: datetime
     points: tuple[str, ...]
     compared_with: str = ""
     reason: str = ""
+    most_keys_back: str = ""
+    """The id of the hold for a deletion whose warning ends, because nine of ten keys are back."""
+    all_keys_back: str = ""
+    """The id of the hold for a deletion, after which all keys of `points` are back."""
+    accepted: Acceptance | None = None
+    """The loss that a person has accepted, for the repositories that did not answer at that time."""
 
 
 def put_release(repository: Repository, release: Release, key: SigningKey, entropy: Entropy) -> None:
     """Store a release. Raises the errors of the storage."""
-    document = head_of(_KIND, repository.id) | {
-        "time": time_text(release.time),
-        "points": list(release.points),
-        "compared_with": release.compared_with,
-        "reason": release.reason,
-    }
+    document = repository.head_of(_KIND)
+    fields = encode_fields(release)
+    document.update(format_1.encode_release(fields) if document["format"] == FORMAT_1 else fields)
     put_once(repository.store, f"{object_names.RELEASES}{entropy(8).hex()}", sign_document(document, key))
 
 
@@ -67,5 +72,7 @@ def _may_decide(repository: Repository, key: str) -> bool:
 
 
 def _decode(fields: Fields, key: str) -> _Signed:
-    release = Release(fields.time("time"), fields.texts("points"), fields.text("compared_with"), fields.text("reason"))
+    if fields.format == FORMAT_1:
+        fields = fields.part(format_1.decode_release(fields.take_rest()))
+    release = decode_fields(Release, fields)
     return _Signed(release.time, key, release)

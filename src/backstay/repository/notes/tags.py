@@ -16,7 +16,7 @@ from datetime import datetime
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, time_text
+from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.note import read_notes
@@ -75,7 +75,7 @@ def put_tag(
             why=f"the key is {key.public}",
         )
     tag = Tag(require_tag(text), now, tuple(point.id for point in points), writer.label)
-    document = head_of("tag", repository.id) | {
+    document = repository.head_of("tag") | {
         "text": text,
         "time": time_text(now),
         "points": [{"lineage": point.lineage, "sequence": point.sequence} for point in points],

@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, sign_document
-from backstay.repository.document_fields import Fields, head_of, time_text
+from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
@@ -84,7 +84,7 @@ class TurnNotes:
         self._delete(self._names(self._claims)[:-_KEPT_CLAIMS])
 
     def _signed(self, kind: str, fields: dict[str, object], key: SigningKey) -> bytes:
-        return sign_document(head_of(kind, self._repository.id) | fields, key)
+        return sign_document(self._repository.head_of(kind) | fields, key)
 
     def _names(self, prefix: str) -> list[str]:
         return [blob.name for blob in self._repository.store.list(prefix)]

@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 
 from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, time_text
+from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
@@ -64,7 +64,7 @@ class Fact:
 def put_fact(repository: Repository, fact: Fact, key: SigningKey, entropy: Entropy) -> None:
     """Store a fact."""
     document = sign_document(
-        head_of("verification", repository.id)
+        repository.head_of("verification")
         | {
             "time": time_text(fact.time),
             "engine": fact.engine,

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, time_text
+from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.losses import Losses, ManifestRange
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
@@ -42,7 +42,7 @@ def put_write_off(repository: Repository, losses: Losses, key: SigningKey, *, no
     """Store a write-off, unless `losses` is empty. `key` is a maintainer's key or the root key."""
     if not losses:
         return
-    document = head_of(_KIND, repository.id) | {
+    document = repository.head_of(_KIND) | {
         "time": time_text(now),
         "manifests": [lost._asdict() for lost in losses.manifests],
         "files": sorted(losses.files),

@@ -9,10 +9,9 @@ from pathlib import Path
 
 from backstay.crypto.object_encryption import EpochKey
 from backstay.crypto.signatures import SigningKey
-from backstay.formats.assessment import NOT_ASSESSED, Assessment
-from backstay.formats.comparison import Comparison
 from backstay.repository.archive.history import Archived
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, Parent, PointFacts
+from backstay.repository.lineage.public_facts import NO_FACTS, PublicFacts
 from backstay.repository.points.companions import CompanionsDraft
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.writer_state import WriterMemory
@@ -45,9 +44,8 @@ class BackupDraft:
     """Why the source does not continue the last point, if the caller knows this. Then the new point begins a new lineage."""
     next_lineage: str = ""
     """The lineage of a point that `differs`. Other hosts may have begun it already. If empty, it is a new one."""
-    assessment: Assessment = NOT_ASSESSED
-    comparison: Comparison | None = None
-    """What the caller has found. Without one, a point counts as compared if the writer remembers the point before it."""
+    public: PublicFacts = NO_FACTS
+    """What the caller has found. Without a comparison, a point counts as compared if the writer remembers the point before it."""
     archived: Callable[[WriterMemory, int], Archived | None] = _no_archive
     """Returns the archive's records between the last point and a revision; None if the archive lacks some of them."""
     confirm: Callable[[], None] = _nothing

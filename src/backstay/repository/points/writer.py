@@ -12,8 +12,9 @@ from dataclasses import replace
 from backstay import errors
 from backstay.crypto.object_encryption import SALT_SIZE
 from backstay.errors.suggest import advice
-from backstay.formats.assessment import encode_assessment
-from backstay.formats.comparison import NOT_COMPARED, encode_comparison
+from backstay.formats.comparison import NOT_COMPARED
+from backstay.repository import format_1
+from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import head_number
 from backstay.repository.lineage.commit import OvertakenError, commit, read_following, require_runs
 from backstay.repository.lineage.lineage_ids import lineage_id
@@ -92,8 +93,8 @@ def _back_up(
         if not reason and writer.rule.is_readable:
             reason = earlier_key(repository, memory, writer.epoch)
     since = head_number(repository, lineage) if memory is None or swept else memory.sequence
-    if memory is None and since and draft.comparison is None:
-        draft = replace(draft, comparison=NOT_COMPARED)
+    if memory is None and since and draft.public.comparison is None:
+        draft = replace(draft, public=draft.public._replace(comparison=NOT_COMPARED))
     if memory is not None:
         try:
             return _make(repository, source, classification, draft, LineageTip(lineage, since), memory, writer, reason)
@@ -208,9 +209,12 @@ def _commit(
         draft.confirm()
 
     draft.confirm()
-    salt = encode_assessment(draft.assessment, writer.entropy(SALT_SIZE))
-    if draft.comparison is not None:
-        salt = encode_comparison(draft.comparison, salt)
+    format = repository.format  # read once: the thread of an archive may notice a switch at any time
+    public = draft.public
+    salt = writer.entropy(SALT_SIZE)
+    if format == FORMAT_1:
+        salt = format_1.encode_salt(public, salt)
+        public = format_1.decode_salt(salt)  # without the facts that format 1 cannot store
     return commit(
         repository,
         Manifest(
@@ -225,6 +229,8 @@ def _commit(
             runs=runs,
             slots=new.slots,
             sealed=seal_facts(facts, repository.id, writer.epoch, salt),
+            format=format,
+            public=public,
         ),
         writer.key,
         since=tip.since,

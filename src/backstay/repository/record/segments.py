@@ -5,25 +5,26 @@
 
 Hosts only add files, so they need no lock and no right to delete. Whoever appends also merges four segments of one level into one
 of the next level, as a log-structured merge tree does. So a year of hourly backups is read with about twenty requests. A merged
-segment names the segments that it covers: readers skip those, and a sweep deletes them.
+segment names the segments that it covers: readers skip those, and a sweep deletes them. So a merge copies each entry as it is
+stored, with the fields that only a later release understands. A segment with an unknown feature raises `REPOSITORY_NEWER`.
 """
 
 from __future__ import annotations
 
 import hashlib
 import itertools
+import json
 import logging
 import re
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from backstay import errors
 from backstay.crypto.object_encryption import damaged
 from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey, read_document, sign_document
-from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, open_document
+from backstay.repository import format_1, object_names
+from backstay.repository.document_fields import FORMAT_1, Fields, open_document
 from backstay.repository.lineage.catalogue import DAMAGE
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.record.entries import Entry, Kind, decode_entry, encode_entry
@@ -34,6 +35,7 @@ _log = logging.getLogger(__name__)
 MERGED_AT_ONCE = 4
 _LARGEST_MERGE = LARGEST_DOCUMENT // 2
 _DOCUMENT = "record"
+_KINDS = tuple(kind.value for kind in Kind)
 _FILE = r"([0-9]{10})-([0-9]{1,2})-[0-9a-f]{16}"
 _NAME = re.compile(rf"({object_names.RECORD}[0-9a-f]{{16}}/)({_FILE})")
 
@@ -56,11 +58,23 @@ class _File(NamedTuple):
     size: int
 
 
+class _StoredEntry(NamedTuple):
+    """An entry with all its `fields`, as format 2 names them. `entry` is None for a kind that only a later release has."""
+
+    time: datetime
+    fields: Mapping[str, Any]
+    entry: Entry | None
+
+
 class _Segment(NamedTuple):
     file: _File
     cluster: str
-    entries: tuple[Entry, ...]
+    stored: tuple[_StoredEntry, ...]
     covers: tuple[str, ...]
+
+    @property
+    def entries(self) -> list[Entry]:
+        return [stored.entry for stored in self.stored if stored.entry is not None]
 
 
 def append(repository: Repository, cluster: str, entries: Iterable[Entry], key: SigningKey) -> None:
@@ -68,11 +82,15 @@ def append(repository: Repository, cluster: str, entries: Iterable[Entry], key: 
 
     Raises `SIGNING_KEY_INVALID`, and the errors of the storage.
     """
+    _append(repository, cluster, map(encode_entry, entries), key)
+
+
+def _append(repository: Repository, cluster: str, entries: Iterable[Mapping[str, Any]], key: SigningKey) -> None:
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
         raise errors.SIGNING_KEY_INVALID.error("the repository does not trust the signing key of this host")
     files = _list(repository, _directory(cluster))
-    own = [replace(entry, host=entry.host or writer.label) for entry in entries]
+    own = [{"host": writer.label, **entry} for entry in entries]
     number = files[-1].number + 1 if files else 1
     files.append(_put(repository, cluster, number, 0, own, (), key))
     try:
@@ -119,14 +137,14 @@ def delete_covered(repository: Repository, key: SigningKey | None) -> None:
             continue  # no file comes after one that it could cover
         segments = list(_uncovered(repository, files))
         covered = {name for segment in segments for name in segment.covers}
-        kept = set(_sorted_entries(segments))
+        kept = _stored_fields(segments)
         for file in files:
             if file.name not in covered or (part := _read(repository, file)) is None:
                 continue
-            if lacking := [entry for entry in part.entries if entry not in kept]:
+            if lacking := {text: fields for text, fields in _stored_fields([part]).items() if text not in kept}:
                 if key is None:
                     continue
-                append(repository, part.cluster, lacking, key)
+                _append(repository, part.cluster, lacking.values(), key)
                 kept.update(lacking)
             repository.store.delete(file.directory + file.name)
 
@@ -172,6 +190,12 @@ def _sorted_entries(segments: Iterable[_Segment]) -> tuple[Entry, ...]:
     return tuple(sorted(unique, key=lambda entry: entry.time))
 
 
+def _stored_fields(segments: Iterable[_Segment]) -> dict[str, Mapping[str, Any]]:
+    """The fields of each distinct entry, by their JSON, in the order of the segments."""
+    ordered = sorted(segments, key=lambda segment: segment.file)
+    return {json.dumps(entry.fields, sort_keys=True): entry.fields for segment in ordered for entry in segment.stored}
+
+
 def _merge(repository: Repository, files: Sequence[_File], level: int, key: SigningKey) -> _File | None:
     """Merge the segments of `level` that came after the last merge, if there are enough."""
     merged_up_to = max((file.number for file in files if file.level > level), default=0)
@@ -183,7 +207,9 @@ def _merge(repository: Repository, files: Sequence[_File], level: int, key: Sign
     if not parts:
         return None
     covers = sorted({name for part in parts for name in (part.file.name, *part.covers)})
-    return _put(repository, parts[0].cluster, parts[0].file.number, level + 1, _sorted_entries(parts), covers, key)
+    return _put(
+        repository, parts[0].cluster, parts[0].file.number, level + 1, _stored_fields(parts).values(), covers, key
+    )
 
 
 def _put(
@@ -191,18 +217,21 @@ def _put(
     cluster: str,
     number: int,
     level: int,
-    entries: Sequence[Entry],
+    entries: Iterable[Mapping[str, Any]],
     covers: Sequence[str],
     key: SigningKey,
 ) -> _File:
+    head = repository.head_of(_DOCUMENT)
+    if head["format"] == FORMAT_1:
+        entries = map(format_1.encode_entry, entries)
     fields = {
         "cluster": cluster,
         "number": number,
         "level": level,
-        "entries": [encode_entry(entry) for entry in entries],
+        "entries": list(entries),
         "covers": list(covers),
     }
-    document = sign_document(head_of(_DOCUMENT, repository.id) | fields, key)
+    document = sign_document(head | fields, key)
     file = _File(number, level, f"{number:010d}-{level}-{_short_hash(document)}", _directory(cluster), len(document))
     put_once(repository.store, file.directory + file.name, document)
     return file
@@ -211,6 +240,7 @@ def _put(
 def _read(repository: Repository, file: _File) -> _Segment | None:
     """None if the segment is gone, damaged, or not signed by a writer."""
     name = file.directory + file.name
+    writer = None
     try:
         document = read_document(repository.fetch(name), name)
         writer = repository.trust.writer(document.key)
@@ -221,15 +251,28 @@ def _read(repository: Repository, file: _File) -> _Segment | None:
         signed_name = _directory(cluster), fields.number("number"), fields.number("level")
         if signed_name != (file.directory, file.number, file.level):
             raise damaged(name, "it was signed under another name")
-        entries, covers = tuple(map(decode_entry, fields.objects("entries"))), fields.texts("covers", _FILE)
+        entries = tuple(map(_decode_stored, fields.objects("entries")))
+        covers = fields.texts("covers", _FILE)
         fields.finish()
     except DAMAGE as problem:
+        if isinstance(problem, errors.RepositoryNewer) and writer is not None and writer.revoked is None:
+            raise
         _log.info("a segment of the record is ignored: %s", problem)
         return None
     if writer.revoked is not None:
         end = _time_of_revocation(repository, writer.key)
         entries = tuple(entry for entry in entries if entry.time <= end)
     return _Segment(file, cluster, entries, covers)
+
+
+def _decode_stored(fields: Fields) -> _StoredEntry:
+    values = fields.take_rest()
+    if fields.format == FORMAT_1:
+        values = format_1.decode_entry(values)
+    if values.get("kind") not in _KINDS:
+        return _StoredEntry(fields.part(values).time("time"), values, None)
+    entry = decode_entry(fields.part(values))
+    return _StoredEntry(entry.time, values, entry)
 
 
 def _time_of_revocation(repository: Repository, key: str) -> datetime:

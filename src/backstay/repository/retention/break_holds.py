@@ -1,11 +1,10 @@
 """The holds that keep the last backups before a break (`history.breaks`), and the finding that reports them.
 
-They are ordinary holds, which earlier releases respect too. Their id marks them: its second half is a hash of its first half.
+They are ordinary holds with a `break_kind`.
 """
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -15,7 +14,7 @@ from backstay import errors
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, advice, suggest
-from backstay.formats.break_kind import BreakKind, decode_hold_reason, encode_hold_reason, is_suspicion_hold
+from backstay.formats.break_kind import BreakKind, encode_hold_reason
 from backstay.formats.deletion import Deletion
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue, read_manifest
 from backstay.repository.lineage.manifest import Manifest
@@ -112,19 +111,13 @@ AFTER_UNHELD_BREAK = (
     "the hold that it sets"
 )
 
-RECOVERED = "the cluster was recovered as member "
-"""The reason of a release by a recovery. `RecoveryRecord.member` follows."""
-MOSTLY_BACK, ALL_BACK = "most deleted keys are back after the hold ", "all deleted keys are back after the hold "
-"""The reasons of the releases by which hosts tell each other about a restore. The id of the hold follows."""
-
 FindDeletion = Callable[[str, str], Deletion | None]
 """What this host knows about the deletion after a backup. It gets the cluster, and the id of the backup."""
 
 
 def recovery_that_released(hold: Hold) -> str:
     """The `member` of the recovery that has released `hold`; empty if none has. A rollback revokes that decision."""
-    reason = hold.release.reason if hold.release is not None else ""
-    return reason.removeprefix(RECOVERED) if reason.startswith(RECOVERED) else ""
+    return "" if hold.release is None else hold.release.recovery
 
 
 def put_break_hold(
@@ -137,45 +130,47 @@ def put_break_hold(
     entropy: Entropy,
 ) -> Hold:
     """Hold `points`, of which the first is the last backup before the break. Raises as `put_hold` does."""
-    head = entropy(4).hex()
     reason = encode_hold_reason(kind)
-    hold = put_hold(repository, points, reason, None, key, now=now, entropy=entropy, name=head + _mark(head))
+    hold = put_hold(repository, points, reason, None, key, now=now, entropy=entropy, break_kind=kind)
     record_break(repository, points[0], kind.value, key, now=now)
     return hold
 
 
 def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: SigningKey, *, entropy: Entropy) -> Hold:
     """Repeat `hold`, of any kind, for the `point` that replaces one of its backups. Raises as `put_hold` does."""
-    name = _carried_id(hold, point.id)
-    return put_hold(repository, [point], hold.reason, hold.until, key, now=hold.time, entropy=entropy, name=name)
+    return put_hold(
+        repository,
+        [point],
+        hold.reason,
+        hold.until,
+        key,
+        now=hold.time,
+        entropy=entropy,
+        break_kind=hold.break_kind,
+        repeats=hold.id,
+    )
 
 
 def same_holds(hold: Hold, holds: Iterable[Hold]) -> list[Hold]:
     """The other ones of `holds` that `carry_hold` has made of `hold`, or of which it has made `hold`. They end together."""
-
-    def repeats(copy: Hold, original: Hold) -> bool:
-        return any(copy.id == _carried_id(original, point) for point in copy.points[:1])
-
-    return [other for other in holds if other.release is None and (repeats(other, hold) or repeats(hold, other))]
+    unreleased = (other for other in holds if other.release is None)
+    return [other for other in unreleased if other.is_repetition_of(hold) or hold.is_repetition_of(other)]
 
 
-def _carried_id(hold: Hold, point: str) -> str:
-    digits = hashlib.sha256(f"{hold.id} {point}".encode()).hexdigest()
-    return digits[:8] + _mark(digits[:8]) if _is_for_break(hold.id) else digits[:16]
+def read_break_holds(repository: Repository, damage: list[errors.BackstayError] | None = None) -> list[Hold]:
+    """All holds for breaks, oldest first, also those that were released. Raises as `read_holds` does.
+
+    A damaged hold of an unknown purpose must not hide the others from a recovery, so it is only added to `damage`. No backup is
+    lost by that: retention refuses to work while any hold is damaged.
+    """
+    return list(read_holds(repository, only_breaks=True, damage=[] if damage is None else damage))
 
 
-def _is_for_break(name: str) -> bool:
-    return name[8:] == _mark(name[:8])
-
-
-def read_break_holds(repository: Repository) -> list[Hold]:
-    """All holds for breaks, oldest first, also those that were released. Raises as `read_holds` does."""
-    return list(read_holds(repository, is_wanted=_is_for_break))
-
-
-def open_breaks(repository: Repository, cluster: str = "") -> list[Hold]:
-    """The holds for the breaks of `cluster`, or of all clusters, about which nobody has decided. Raises as `read_holds` does."""
-    holds = (hold for hold in read_break_holds(repository) if hold.release is None)
+def open_breaks(
+    repository: Repository, cluster: str = "", damage: list[errors.BackstayError] | None = None
+) -> list[Hold]:
+    """The holds for the breaks of `cluster`, or of all clusters, about which nobody has decided. See `read_break_holds`."""
+    holds = (hold for hold in read_break_holds(repository, damage) if hold.release is None)
     return [hold for hold in holds if not cluster or _cluster_of(repository, hold) in ("", cluster)]
 
 
@@ -193,12 +188,12 @@ def hold_findings(
     repository: Repository, name: str, cluster: str = "", find_deletion: FindDeletion = lambda *_: None
 ) -> list[Finding]:
     """A finding for each of the `open_breaks`. `name` is the repository as the user types it. Raises the storage's errors."""
+    damage: list[errors.BackstayError] = []
     try:
-        holds = open_breaks(repository, cluster)
+        holds = open_breaks(repository, cluster, damage)
     except DAMAGE as problem:
-        check = suggest(OWN, "backstay check {}", name)
-        return [HISTORY_BREAK.at(name, f"the hold for a break cannot be read: {problem}", remedy=f"run `{check}`")]
-    return [
+        return [_unreadable_finding(name, problem)]
+    return [_unreadable_finding(name, problem) for problem in damage[:1]] + [
         LossFinding.of(
             _finding(hold, name, has_most_keys_back(repository, hold)), _kept(repository, hold, name, find_deletion)
         )
@@ -206,10 +201,14 @@ def hold_findings(
     ]
 
 
+def _unreadable_finding(name: str, problem: errors.BackstayError) -> Finding:
+    repair = suggest(OWN, "backstay repair {} --dry-run", name)
+    return HISTORY_BREAK.at(name, f"a hold that may be for a break cannot be read: {problem}", remedy=f"run `{repair}`")
+
+
 def has_most_keys_back(repository: Repository, hold: Hold) -> bool:
     """Whether a host has ended the warning of a deletion. Raises the errors of the storage."""
-    is_deletion = decode_hold_reason(hold.reason).is_deletion
-    return is_deletion and any(release.reason == MOSTLY_BACK + hold.id for release in read_releases(repository))
+    return hold.is_for_deletion and any(release.most_keys_back == hold.id for release in read_releases(repository))
 
 
 def _finding(hold: Hold, name: str, is_restored: bool) -> Finding:
@@ -218,7 +217,7 @@ def _finding(hold: Hold, name: str, is_restored: bool) -> Finding:
     if is_restored:
         return not_back_finding(name, held, f"run `{remove}`")
     evidence = f"the backup {held} is held since {hold.time:%Y-%m-%d %H:%M} UTC: {hold.reason}"
-    if is_suspicion_hold(hold.reason):
+    if hold.is_suspicion:
         return suspicion_finding(name, evidence, f"{name}@{held}", f"run `{remove}`")
     remedy = (
         f"to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, run `{remove}`"
@@ -235,12 +234,11 @@ def not_back_finding(place: str, backup: str, remove: str) -> Finding:
 def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDeletion) -> KeptBackup | None:
     if (point := _first_readable(repository, hold)) is None:
         return None
-    kind = decode_hold_reason(hold.reason)
     known = (find_deletion(point.cluster, held) for held in hold.points)
     deletion = next((found for found in known if found and found.is_reported), None)
     counts, is_shared = list[int](), False
     with suppress(errors.BackstayError):  # the warning matters more than its details
-        if kind.is_deletion:
+        if hold.is_for_deletion:
             is_shared = any(other.cluster != point.cluster for other in read_catalogue(repository).points)
             entries = (entry for entry in read_recent(repository, point.cluster, point.time) if entry.time <= hold.time)
             counts = [entry.keys for entry in entries if entry.keys is not None]
@@ -249,7 +247,7 @@ def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDele
         source=f"{name}@{point.id}",
         since=point.time,
         until=hold.time,
-        kind=kind,
+        kind=hold.break_kind,
         hold=hold.id,
         cluster_to_name=point.cluster if is_shared else "",
         deletion=deletion,
@@ -269,7 +267,3 @@ def _first_readable(repository: Repository, hold: Hold) -> Manifest | None:
         with suppress(*DAMAGE, errors.RepositoryRolledBack):
             return read_manifest(repository, lineage, int(sequence), None)
     return None
-
-
-def _mark(head: str) -> str:
-    return hashlib.sha256(f"break{head}".encode()).hexdigest()[:8]

@@ -11,15 +11,17 @@ is random, so nobody can block a release by taking its name.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.errors.suggest import advice
-from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, open_document, time_text
+from backstay.formats.break_kind import BreakKind
+from backstay.repository import format_1, object_names
+from backstay.repository.document_fields import FORMAT_1, Fields, open_document, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.write_offs import written_off
@@ -29,6 +31,7 @@ from backstay.runtime.quick_dataclass import dataclass
 PREFIX = "holds/"
 LONGEST_REASON = 500
 _DAMAGED = (errors.ObjectDamaged, errors.SignatureWrong)
+_BREAK_KINDS = {kind.code: kind for kind in BreakKind}
 _ID = re.compile(r"[0-9a-f]{16}")
 _RELEASE = re.compile(r"([0-9a-f]{16})-released-[0-9a-f]{8}")
 
@@ -41,6 +44,8 @@ class HoldRelease:
     reason: str
     by: str
     stored: datetime
+    recovery: str = ""
+    """The `RecoveryRecord.member` of the recovery that has ended the hold; empty if none has."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +59,26 @@ class Hold:
     points: tuple[str, ...]
     by: str = ""
     release: HoldRelease | None = None
+    break_kind: BreakKind | None = None
+    """What has happened after the first of `points`; None if the hold is not for a break."""
+    repeats: str = ""
+    """The id of the hold that a repair has repeated with this one. Format 1 does not store it, so ask `is_repetition_of`."""
+
+    @property
+    def is_for_deletion(self) -> bool:
+        """Whether it is for a break that is over when the keys are back."""
+        return self.break_kind is not None and self.break_kind.is_deletion
+
+    @property
+    def is_suspicion(self) -> bool:
+        """Whether it is for a break that may also be ordinary life."""
+        return self.break_kind is not None and self.break_kind.is_suspicion
+
+    def is_repetition_of(self, original: Hold) -> bool:
+        """Whether a repair has made this hold, for a backup that replaces one of those in `original`."""
+        if self.repeats:
+            return self.repeats == original.id
+        return any(self.id == format_1.repeated_hold_id(original.id, point) for point in self.points[:1])
 
     def is_active(self, now: datetime) -> bool:
         """Whether the hold is in force at `now`: nobody has released it, and it has not expired."""
@@ -75,15 +100,29 @@ def put_hold(
     *,
     now: datetime,
     entropy: Entropy,
-    name: str = "",
+    break_kind: BreakKind | None = None,
+    repeats: str = "",
 ) -> Hold:
-    """Store a hold on `points`, with the id `name` or a random one.
+    """Store a hold on `points`.
 
     Raises `SIGNING_KEY_INVALID` for a key that the repository does not trust.
     """
     by = _require_trusted(repository, key)
-    hold = Hold(name or entropy(8).hex(), now, reason, until, tuple(point.id for point in points), by)
-    document = head_of("hold", repository.id) | {
+    document = repository.head_of("hold")
+    name = entropy(8).hex()
+    if document["format"] != FORMAT_1:
+        if break_kind is not None:
+            document["break"] = break_kind.code
+        if repeats:
+            document["repeats"] = repeats
+    elif repeats:
+        name = format_1.repeated_hold_id(repeats, points[0].id)
+    elif break_kind is not None:
+        name = format_1.break_hold_id(name)
+    hold = Hold(
+        name, now, reason, until, tuple(point.id for point in points), by, break_kind=break_kind, repeats=repeats
+    )
+    document |= {
         "id": hold.id,
         "time": time_text(now),
         "reason": reason,
@@ -95,32 +134,55 @@ def put_hold(
 
 
 def release_hold(
-    repository: Repository, hold: Hold, reason: str, key: SigningKey, *, now: datetime, entropy: Entropy
+    repository: Repository,
+    hold: Hold,
+    reason: str,
+    key: SigningKey,
+    *,
+    now: datetime,
+    entropy: Entropy,
+    recovery: str = "",
 ) -> Hold:
     """End a hold. If it was released before, the first release counts. Raises `SIGNING_KEY_INVALID`."""
     by = _require_trusted(repository, key, maintains=True)
-    document = head_of("hold-release", repository.id) | {"id": hold.id, "time": time_text(now), "reason": reason}
+    document = repository.head_of("hold-release") | {"id": hold.id, "time": time_text(now), "reason": reason}
+    if recovery and document["format"] == FORMAT_1:
+        document["reason"] = format_1.encode_recovery(recovery)
+    elif recovery:
+        document["recovery"] = recovery
     put_once(repository.store, f"{PREFIX}{hold.id}-released-{entropy(4).hex()}", sign_document(document, key))
-    return replace(hold, release=hold.release or HoldRelease(now, reason, by, now))
+    return replace(hold, release=hold.release or HoldRelease(now, reason, by, now, recovery))
 
 
-def read_holds(repository: Repository, is_wanted: Callable[[str], bool] = bool) -> tuple[Hold, ...]:
-    """The holds whose id `is_wanted`, oldest first.
+def read_holds(
+    repository: Repository, *, only_breaks: bool = False, damage: list[errors.BackstayError] | None = None
+) -> tuple[Hold, ...]:
+    """All holds, or only those for breaks, oldest first.
 
-    Raises `OBJECT_DAMAGED`, `SIGNATURE_WRONG` or `REPOSITORY_NEWER` for an invalid hold.
+    Raises `OBJECT_DAMAGED`, `SIGNATURE_WRONG` or `REPOSITORY_NEWER` for an invalid hold. If `damage` is given, it gets the errors
+    of the damaged holds instead, except of those whose id shows that they are for a break.
     """
     listed = {blob.name.removeprefix(PREFIX): blob.modified for blob in repository.store.list(PREFIX)}
     named: dict[str, list[str]] = {}
     for name in listed:
         named.setdefault(_released(name), []).append(name)
+    ids = sorted(filter(_ID.fullmatch, listed))
+    if only_breaks and repository.format == FORMAT_1:
+        ids = list(filter(format_1.is_break_hold, ids))
+    documents = repository.read_documents([PREFIX + name for name in ids], partial(_decode_hold, repository))
     found = []
-    for name in sorted(name for name in listed if _ID.fullmatch(name) and is_wanted(name)):
+    for name, decoded in zip(ids, documents, strict=True):
         try:
-            hold = _decode_hold(repository, name)
-        except _DAMAGED:
+            hold = decoded()
+        except _DAMAGED as problem:
             if PREFIX + name in written_off(repository).files:
                 continue
-            raise
+            if damage is None or format_1.is_break_hold(name):
+                raise
+            damage.append(problem)
+            continue
+        if only_breaks and hold.break_kind is None:
+            continue
         releases = (
             _release(repository, name, release_name, listed[release_name]) for release_name in named.get(name, ())
         )
@@ -134,26 +196,32 @@ def unreadable_holds(repository: Repository) -> list[str]:
     names = []
     for blob in repository.store.list(PREFIX):
         try:
-            if _ID.fullmatch(name := blob.name.removeprefix(PREFIX)):
-                _decode_hold(repository, name)
+            if _ID.fullmatch(blob.name.removeprefix(PREFIX)):
+                _decode_hold(repository, blob.name, repository.fetch(blob.name))
         except _DAMAGED:
             names.append(blob.name)
     return names
 
 
-def _decode_hold(repository: Repository, name: str) -> Hold:
+def _decode_hold(repository: Repository, where: str, data: bytes) -> Hold:
     # The hold of a revoked writer stays in force. Even if a thief of the key wrote the hold, it only prevents deletions.
-    fields, by = _open(repository, f"{PREFIX}{name}", "hold", is_hold=True)
+    fields, by = _open(repository, where, data, "hold", is_hold=True)
     hold = Hold(
-        _own_id(fields, name),
+        _own_id(fields, where.removeprefix(PREFIX)),
         fields.time("time"),
         fields.text("reason", longest=LONGEST_REASON),
         _optional_time(fields, "until"),
         tuple(_point(point) for point in fields.objects("points")),
         by,
     )
-    fields.finish()
-    return hold
+    if fields.format == FORMAT_1:
+        fields.finish()
+        return replace(hold, break_kind=format_1.break_kind(hold.id, hold.reason))
+    return replace(
+        hold,
+        break_kind=fields.choice("break", _BREAK_KINDS) if fields.has("break") else None,
+        repeats=fields.text("repeats", _ID.pattern) if fields.has("repeats") else "",
+    )
 
 
 def _released(name: str) -> str:
@@ -164,21 +232,26 @@ def _released(name: str) -> str:
 
 def _release(repository: Repository, name: str, release_name: str, stored: datetime) -> HoldRelease | None:
     """A release of the hold `name`; None if it cannot be verified."""
+    where = PREFIX + release_name
     try:
-        fields, by = _open(repository, f"{PREFIX}{release_name}", "hold-release", is_hold=False)
+        fields, by = _open(repository, where, repository.fetch(where), "hold-release", is_hold=False)
         _own_id(fields, name)
         release = HoldRelease(fields.time("time"), fields.text("reason", longest=LONGEST_REASON), by, stored)
+        if fields.format == FORMAT_1:
+            release = replace(release, recovery=format_1.decode_recovery(release.reason))
+        elif fields.has("recovery"):
+            release = replace(release, recovery=fields.text("recovery"))
         fields.finish()
     except _INVALID:
         return None
     return release
 
 
-_INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong, errors.RepositoryNewer)
+_INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong)
 
 
-def _open(repository: Repository, where: str, kind: str, *, is_hold: bool) -> tuple[Fields, str]:
-    document = read_document(repository.fetch(where), where)
+def _open(repository: Repository, where: str, data: bytes, kind: str, *, is_hold: bool) -> tuple[Fields, str]:
+    document = read_document(data, where)
     writer = repository.trust.writer(document.key)
     if writer is None or not (writer.maintains or is_hold):
         raise errors.SIGNATURE_WRONG.error(

@@ -19,7 +19,7 @@ from typing import NamedTuple
 from backstay.crypto.object_encryption import damaged
 from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, time_text
+from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
@@ -52,7 +52,7 @@ def confirm_batches(
     """Confirm the `batches`, by their names, for the revoked `writer`. Call this before the revocation is stored."""
     hashes = sorted(object_names.run_sha256(name)[:_DIGITS] for name in batches)
     for first in range(0, len(hashes), _MOST_BATCHES):
-        document = head_of(_KIND, repository.id) | {
+        document = repository.head_of(_KIND) | {
             "writer": writer.key,
             "revoked": _limits(writer),
             "time": time_text(now),

@@ -3,8 +3,8 @@
 The root key is needed only to change trust, so it can be kept offline. The newest document counts. Each document contains the
 SHA-256 of the previous document, so a missing or replaced document is detected.
 
-Every writer may maintain, unless a document restricts some writers to backups. Such a document has format 2, so that old releases
-of backstay refuse it. Otherwise the old releases would accept maintenance by the restricted writers.
+Every writer may maintain, unless a document restricts some writers to backups. The format of the newest document is the format
+of the repository.
 """
 
 from __future__ import annotations
@@ -20,12 +20,10 @@ from backstay import errors
 from backstay.crypto.key_slots import AGE, PassphraseRule, recipient_id
 from backstay.crypto.object_encryption import damaged
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
-from backstay.repository import object_names
-from backstay.repository.document_fields import Fields, head_of, open_document, time_text
+from backstay.repository import format_1, object_names
+from backstay.repository.document_fields import FORMAT_1, Fields, head_of, open_document, time_text
 from backstay.runtime.quick_dataclass import dataclass
 
-_WITH_ROLES = 2
-"""The format of a document with roles."""
 _LONGEST_LABEL = 100
 _LABEL = re.compile(rf"[^\x00-\x1f\x7f]{{1,{_LONGEST_LABEL}}}")
 
@@ -84,6 +82,7 @@ class Trust:
     writers: tuple[TrustedWriter, ...]
     recipients: tuple[TrustedRecipient, ...]
     sha256: str = field(default="", compare=False)
+    format: int = FORMAT_1
 
     @property
     def has_roles(self) -> bool:
@@ -107,14 +106,17 @@ def require_label(label: str) -> str:
 
 def encode_trust(trust: Trust, repository: str, previous: str, root: SigningKey) -> bytes:
     """The signed document. `previous` is the SHA-256 of the previous trust document, empty for the first."""
+    head = head_of("trust", repository, trust.format)
+    if trust.format == FORMAT_1 and trust.has_roles:
+        head["format"] = format_1.TRUST_WITH_ROLES
+    with_roles = head["format"] != FORMAT_1
     return sign_document(
-        head_of("trust", repository)
-        | ({"format": _WITH_ROLES} if trust.has_roles else {})
+        head
         | {
             "number": trust.number,
             "previous": previous,
             "time": time_text(trust.time),
-            "writers": [_writer_fields(writer, with_role=trust.has_roles) for writer in trust.writers],
+            "writers": [_writer_fields(writer, with_role=with_roles) for writer in trust.writers],
             "recipients": [_recipient_fields(recipient) for recipient in trust.recipients],
         },
         root,
@@ -129,8 +131,10 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
         raise errors.SIGNATURE_WRONG.error(
             f"`{where}` is not signed by the repository's root key (the key in the recovery kit)", where=where
         )
-    has_roles = document.fields.get("format") == _WITH_ROLES
-    fields = open_document(document.fields, "trust", where, repository, newest=_WITH_ROLES)
+    fields = open_document(document.fields, "trust", where, repository)
+    has_roles = fields.format != FORMAT_1
+    if format_1.is_trust_with_roles(document.fields):
+        fields.format = FORMAT_1
     if fields.number("number") != number or fields.text("previous", f"({object_names.SHA256})?") != previous:
         raise errors.CHAIN_BROKEN.error(
             f"`{where}` (a version of the list of trusted hosts) has a wrong version number, or a wrong hash of the previous "
@@ -144,6 +148,7 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
         tuple(_writer(writer, with_role=has_roles) for writer in fields.objects("writers")),
         tuple(_recipient(recipient) for recipient in fields.objects("recipients")),
         hashlib.sha256(data).hexdigest(),
+        fields.format,
     )
     fields.finish()
     return trust

@@ -1,6 +1,6 @@
 """Changes the trusted writers and recipients of a repository, by a new trust document that the root key signs.
 
-    put_trust           replaces recipients or writers
+    put_trust           replaces recipients or writers, or switches the format
     plan_revocation     revokes a writer, and lists the points that no longer count
     with_maintainers    selects the writers that may maintain; all other writers may only back up
 
@@ -31,8 +31,9 @@ def put_trust(
     now: datetime,
     writers: Sequence[TrustedWriter] | None = None,
     recipients: Sequence[TrustedRecipient] | None = None,
+    format: int | None = None,
 ) -> Trust:
-    """Store the next trust document with the given writers and recipients. Open the repository again afterwards.
+    """Store the next trust document with the given writers, recipients and format. Open the repository again afterwards.
 
     Raises `SIGNING_KEY_INVALID` if `root` is not the root key, `RECIPIENTS_TOO_FEW`, `USAGE` for a new label that is not valid,
     and `COMMIT_LOST` when somebody else changed the trust meanwhile.
@@ -45,6 +46,7 @@ def put_trust(
         time=now,
         writers=before.writers if writers is None else tuple(writers),
         recipients=before.recipients if recipients is None else tuple(recipients),
+        format=format or before.format,
     )
     if repository.is_sealed:
         require_recipients(after.recipients)

@@ -10,12 +10,17 @@ from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.report import Report, make_report
 from backstay.backups.agent.report_summary import incidents_text, objectives
 from backstay.backups.agent.status import judge
-from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble
+from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble, RepositoryRpo
 from backstay.repository.record.segments import Record
 from backstay.resolve.status.repository import unconfigured_copy
 
 BEGIN, DAY, RPO = datetime(2026, 9, 1, 2, tzinfo=UTC), timedelta(days=1), timedelta(hours=25)
-PROMISE = Promise(rpo=RPO, rto=timedelta(minutes=15), retention="7d", repositories=(("near", RPO), ("far", RPO)))
+PROMISE = Promise(
+    rpo=RPO,
+    rto=timedelta(minutes=15),
+    retention="7d",
+    repositories=(RepositoryRpo("near", RPO), RepositoryRpo("far", RPO)),
+)
 ALL = range(10)
 
 
@@ -110,7 +115,7 @@ def test_an_event_in_two_repositories_is_listed_once() -> None:
 def test_a_recovery_that_discards_more_than_the_rpo_has_missed_it() -> None:
     def after(discarded: timedelta) -> Report:
         recovery = entry(Kind.RECOVERY, 5.5)
-        restored = replace(recovery, subject="8e9e", previous=recovery.time - discarded, made=recovery.time)
+        restored = replace(recovery, subject="8e9e", restored=recovery.time - discarded, last_discarded=recovery.time)
         return report_of([*nights(ALL), recovery, restored])
 
     kept, missed = (objectives(after(timedelta(hours=hours)))[0] for hours in (3, 27))

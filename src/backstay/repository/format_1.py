@@ -1,0 +1,221 @@
+"""The places in which format 1 stores the facts that have no field there (docs/formats/format-1.md).
+
+backstay 0.7.0 and earlier refuse a document with an unknown field. So these facts are in a salt, ids, sentences, and fields
+with another purpose. This module translates both ways, and all other code uses the named fields of format 2.
+
+Add nothing here: a new fact gets a field in format 2, and a repository of format 1 goes without it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import struct
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any, TypeAlias
+
+from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
+from backstay.formats.break_kind import BreakKind, decode_hold_reason
+from backstay.formats.comparison import Comparison, Outcome
+from backstay.repository.lineage.public_facts import PublicFacts
+
+Values: TypeAlias = Mapping[str, Any]
+"""The fields of a JSON object."""
+
+# Trust documents
+
+TRUST_WITH_ROLES = 2
+"""The `format` of a trust document with `only_backs_up`. Unlike a document of format 2, it has no `features`."""
+
+
+def is_trust_with_roles(values: Values) -> bool:
+    """Whether a trust document belongs to format 1, although its `format` is 2."""
+    return values.get("format") == TRUST_WITH_ROLES and "features" not in values
+
+
+# Manifests: the salt of the private part
+#
+#     off  size  meaning
+#     0    6     random
+#     6    1     assessment: two bits for each answer, from the lowest: current, readable, complete
+#     7    3     the first bytes of SHA-256("assessment" + the 7 bytes before)
+#     10   3     comparison: series
+#     13   3     number
+#     16   1     outcome, from 1
+#     17   8     lineage of the other backup; zero if there is none
+#     25   4     its sequence
+#     29   3     the first bytes of SHA-256("comparison" + the 29 bytes before)
+
+SALT = slice(24, 56)
+"""The place of the salt in a sealed object."""
+_ASSESSMENT = struct.Struct(">6sB")
+_COMPARISON = struct.Struct(">10s3s3sB8sI")
+_ANSWERS = (Answer.UNKNOWN, Answer.YES, Answer.NO, Answer.ELSEWHERE)
+_OUTCOMES = (Outcome.CONTINUES, Outcome.BREAK, Outcome.REVERTED, Outcome.NOT_COMPARED, Outcome.REPLACES)
+_HIGHEST_NUMBER = (1 << 24) - 1
+
+
+def encode_salt(facts: PublicFacts, random: bytes) -> bytes:
+    """The `random` salt with the assessment and the comparison in it."""
+    salt = random
+    if facts.assessment != NOT_ASSESSED:
+        salt = _encode_assessment(facts.assessment, salt)
+    if facts.comparison is not None:
+        salt = _encode_comparison(facts.comparison, salt)
+    return salt
+
+
+def decode_salt(salt: bytes) -> PublicFacts:
+    """The facts in a salt. A part with a wrong checksum is random, and has no fact."""
+    return PublicFacts(comparison=_decode_comparison(salt), assessment=_decode_assessment(salt))
+
+
+def _encode_assessment(assessment: Assessment, salt: bytes) -> bytes:
+    answers = (assessment.current, assessment.readable, assessment.complete)
+    bits = sum(_ANSWERS.index(answer) << 2 * place for place, answer in enumerate(answers))
+    checked = _with_checksum(b"assessment", _ASSESSMENT.pack(salt, bits))
+    return checked + salt[len(checked) :]
+
+
+def _decode_assessment(salt: bytes) -> Assessment:
+    if not salt.startswith(_with_checksum(b"assessment", salt[: _ASSESSMENT.size])):
+        return NOT_ASSESSED
+    _, bits = _ASSESSMENT.unpack_from(salt)
+    return Assessment(*(_ANSWERS[bits >> shift & 0b11] for shift in (0, 2, 4)))
+
+
+def _encode_comparison(comparison: Comparison, salt: bytes) -> bytes:
+    lineage, _, sequence = comparison.other.partition("-")
+    packed = _COMPARISON.pack(
+        salt,
+        bytes.fromhex(comparison.series),
+        min(comparison.number, _HIGHEST_NUMBER).to_bytes(3, "big"),
+        _OUTCOMES.index(comparison.outcome) + 1,
+        bytes.fromhex(lineage),
+        int(sequence or 0),
+    )
+    return _with_checksum(b"comparison", packed)
+
+
+def _decode_comparison(salt: bytes) -> Comparison | None:
+    if salt != _with_checksum(b"comparison", salt[: _COMPARISON.size]):
+        return None
+    _, series, counted, outcome, lineage, sequence = _COMPARISON.unpack_from(salt)
+    if not 1 <= outcome <= len(_OUTCOMES):
+        return None
+    number = int.from_bytes(counted, "big")
+    other = f"{lineage.hex()}-{sequence}" if any(lineage) else ""
+    return Comparison(_OUTCOMES[outcome - 1], other, series.hex() if number else "", number)
+
+
+def _with_checksum(label: bytes, data: bytes) -> bytes:
+    return data + hashlib.sha256(label + data).digest()[:3]
+
+
+# Entries of the record: fields with another purpose
+
+_ENTRY_FIELDS = (
+    "kind", "time", "host", "result", "repository", "subject", "milliseconds", "level", "previous", "made", "promise", "troubles",
+)  # fmt: skip
+_TIMES_OF_RECOVERY = {"restored": "previous", "last_discarded": "made"}
+
+
+def encode_entry(values: Values) -> Values:
+    """An entry of format 2, as format 1 stores it."""
+    stored = {name: values[name] for name in _ENTRY_FIELDS if name in values}
+    if "keys" in values:
+        stored["level"] = f"{values['keys']} keys"
+    if "revision" in values:
+        stored["troubles"] = [*values.get("troubles", ()), {"code": "revision", "cause": str(values["revision"])}]
+    return stored | {place: values[name] for name, place in _TIMES_OF_RECOVERY.items() if name in values}
+
+
+def decode_entry(stored: Values) -> Values:
+    """The reverse of `encode_entry`. The caller checks the fields."""
+    values = dict(stored)
+    if keys := re.fullmatch(r"([0-9]{1,18}) keys", str(stored.get("level"))):
+        values["keys"] = int(keys[1])
+        del values["level"]
+    match stored.get("troubles"):
+        case [*troubles, {"code": "revision", "cause": str(cause)}] if re.fullmatch(r"[0-9]{1,19}", cause):
+            values["revision"] = int(cause)
+            values["troubles"] = troubles
+            if not troubles:
+                del values["troubles"]
+    if stored.get("kind") == "recovery":
+        for name, place in _TIMES_OF_RECOVERY.items():
+            if place in values:
+                values[name] = values.pop(place)
+    return values
+
+
+# Holds: the id, and the reason
+
+_RECOVERED = "the cluster was recovered as member "
+
+
+def break_hold_id(digits: str) -> str:
+    """The id of a hold for a break: the first eight `digits`, and their hash."""
+    head = digits[:8]
+    return head + hashlib.sha256(f"break{head}".encode()).hexdigest()[:8]
+
+
+def is_break_hold(hold_id: str) -> bool:
+    """Whether the hold with this id is for a break."""
+    return hold_id == break_hold_id(hold_id)
+
+
+def break_kind(hold_id: str, reason: str) -> BreakKind | None:
+    """The kind of break for which a hold was set; None for another hold."""
+    return decode_hold_reason(reason) if is_break_hold(hold_id) else None
+
+
+def repeated_hold_id(original: str, point: str) -> str:
+    """The id of the hold that repeats the hold `original` for the backup `point`."""
+    digits = hashlib.sha256(f"{original} {point}".encode()).hexdigest()[:16]
+    return break_hold_id(digits) if is_break_hold(original) else digits
+
+
+def encode_recovery(member: str) -> str:
+    """The reason with which the recovery that has founded `member` ends a hold."""
+    return _RECOVERED + member
+
+
+def decode_recovery(reason: str) -> str:
+    """The reverse of `encode_recovery`; empty for another reason."""
+    return reason.removeprefix(_RECOVERED) if reason.startswith(_RECOVERED) else ""
+
+
+# Releases of backups: the reason
+
+ACCEPTED = "accepted in all repositories: "
+"""The JSON of an `Acceptance` follows. The lines of a host's `accepted-losses` have the same form."""
+_KEYS_BACK = {
+    "most_keys_back": "most deleted keys are back after the hold ",
+    "all_keys_back": "all deleted keys are back after the hold ",
+}
+
+
+def encode_release(values: Values) -> Values:
+    """A release of format 2, as format 1 stores it."""
+    stored = {name: values.get(name, "") for name in ("time", "points", "compared_with", "reason")}
+    for name, sentence in _KEYS_BACK.items():
+        if name in values:
+            stored["reason"] = sentence + values[name]
+    if "accepted" in values:
+        stored["reason"] = ACCEPTED + json.dumps(values["accepted"])
+    return stored
+
+
+def decode_release(stored: Values) -> Values:
+    """The reverse of `encode_release`. The caller checks the fields."""
+    reason = str(stored.get("reason"))
+    for name, sentence in _KEYS_BACK.items():
+        if reason.startswith(sentence):
+            return {**stored, "reason": "", name: reason.removeprefix(sentence)}
+    if reason.startswith(ACCEPTED + "{"):
+        with suppress(ValueError, RecursionError):  # a person has typed this reason
+            return {**stored, "reason": "", "accepted": json.loads(reason.removeprefix(ACCEPTED))}
+    return stored

@@ -1,0 +1,53 @@
+"""Switches copies of a `RepositoryCli`'s directory to format 2: python switch_then_die.py DIRECTORY
+
+The process for the copy `killed-N` kills itself before its N-th call that changes a file. The last one is not killed.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import shutil
+import signal
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from backstay.cli.app import run
+
+STEPS = itertools.count(1)
+
+
+def counted(call: Callable[..., Any], last: int) -> Callable[..., Any]:
+    def step(*arguments: Any, **options: Any) -> Any:
+        if next(STEPS) == last:
+            os.kill(os.getpid(), signal.SIGKILL)
+        return call(*arguments, **options)
+
+    return step
+
+
+def switch(host: Path, option: str) -> int:
+    words = ["repair", f"{host}/place", "--upgrade-format", "--root-key", f"{host}/kit.txt", option]
+    return run(words, {**os.environ, "BACKSTAY_STATE_DIR": f"{host}/state"})
+
+
+def main(original: Path) -> int:
+    switch(original, "--dry-run")  # loads the modules once for all children
+    status = -signal.SIGKILL
+    last = 0
+    while status == -signal.SIGKILL:
+        last += 1
+        host = shutil.copytree(original, original.with_name(f"killed-{last}"))
+        if os.fork() == 0:
+            for name in ("write", "writev", "fsync", "link", "rename", "replace", "unlink"):
+                setattr(os, name, counted(getattr(os, name), last))
+            os._exit(switch(host, "--yes"))
+        status = os.waitstatus_to_exitcode(os.wait()[1])
+    shutil.rmtree(host)
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main(Path(sys.argv[1])))
