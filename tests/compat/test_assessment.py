@@ -20,9 +20,10 @@ from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import PKI, ControlPlane
 from tests.support.incidents.recoveries import fill, save
 from tests.support.kubernetes.encrypted_values import PLAIN, configuration, secrets
-from tests.support.samples.released_program import RELEASES, ReleasedProgram
+from tests.support.samples.released_program import ReleasedProgram
 from tests.support.services.alert_servers import web_hook
 
+BEFORE_ASSESSMENTS = "a9cc21ad"
 RIGHT, OVERWRITTEN = "aescbc:one:a", "aescbc:one:b"
 
 
@@ -196,8 +197,10 @@ def test_an_archive_is_not_ok_while_it_is_ahead_of_its_keys(host: AssessedHost) 
 
 
 @pytest.mark.parametrize("host", ["format 1"], indirect=True)
-def test_the_last_release_and_this_one_share_their_backups_in_silence(host: AssessedHost, tmp_path: Path) -> None:
-    with ReleasedProgram(RELEASES[0], tmp_path / "released", host.environment) as released:
+def test_a_release_without_assessments_and_this_one_share_their_backups_in_silence(
+    host: AssessedHost, tmp_path: Path
+) -> None:
+    with ReleasedProgram(BEFORE_ASSESSMENTS, tmp_path / "released", host.environment) as released:
         released("run", "--now")
         assert (host.warnings(), host.answers("readable")) == ({}, ["unknown"] * 2)
         assert host.run("run", "--now") == 0, host.out
@@ -215,7 +218,7 @@ def put(host, items):
 
 @pytest.mark.parametrize("host", ["format 1"], indirect=True)
 def test_upgrade_keeps_the_backup_with_the_key(host, tmp_path, monkeypatch):
-    with ReleasedProgram(RELEASES[0], tmp_path / "released", host.environment) as released:
+    with ReleasedProgram(BEFORE_ASSESSMENTS, tmp_path / "released", host.environment) as released:
         released("run", "--now")
         (good,), (files,) = host.json("list", "near"), host.files.glob("*.age")
         write_keys(host, OVERWRITTEN)

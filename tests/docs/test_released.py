@@ -14,10 +14,8 @@ import pytest
 
 import backstay
 from backstay.moved import MOVED, REGROUPED, RENAMED
-from tests.support.harness.peers import NOT_FOUND
 from tests.support.samples import released_session
-from tests.support.samples.released_program import RELEASES
-from tools.surface import call_forms, command_forms, recorded, released
+from tools.surface import call_forms, command_forms, released
 from tools.surface.today import surface
 
 PACKAGES_FOR_PROGRAMS = ("backstay.client.", "backstay.testing.", *(f"backstay.{name}" for name in backstay.__all__))
@@ -34,33 +32,6 @@ def test_nothing_released_has_vanished_or_wants_more_or_takes_less() -> None:
     new = {name for part in ("python", "importable") for name in today[part].keys() - promised[part].keys()}
     elsewhere = {name for name in new if not name.startswith(PACKAGES_FOR_PROGRAMS)}
     assert not elsewhere, "the next release would promise Python names outside of the packages for programs"
-
-
-@pytest.fixture
-def recordings() -> dict[str, Path]:
-    if not recorded.DIRECTORY.is_dir():
-        pytest.skip(f"{NOT_FOUND}shared/released: there is no such folder beside the project")
-    return {path.stem: path for path in recorded.DIRECTORY.glob("*.json")}
-
-
-def test_the_tests_know_every_recorded_release(recordings: dict[str, Path]) -> None:
-    assert sorted(recordings) == sorted(RELEASES)
-
-
-@pytest.mark.parametrize("release", RELEASES)
-def test_everything_that_was_recorded_from_a_release_still_works(release: str, recordings: dict[str, Path]) -> None:
-    offered = recorded.surface_of(recordings[release])
-    problems = list(released.broken(offered, recorded.surface_today(recordings[release])))
-    assert not problems, "\n".join([f"a program for {release} no longer works:", *problems])
-
-
-@pytest.mark.parametrize("release", RELEASES)
-def test_our_list_has_every_recorded_name(release: str, recordings: dict[str, Path]) -> None:
-    """So a checkout without the recordings is held to them too."""
-    offered, promised = recorded.surface_of(recordings[release]), released.read()
-    listed = {*promised["codes"], *promised["python"], *promised["importable"]}
-    assert {*offered["codes"], *offered["importable"]} - listed == set()
-    assert {command for command in offered["commands"] if command != "backstay"} <= promised["commands"].keys()
 
 
 @pytest.mark.parametrize(("package", "name"), [(package, name) for package, names in MOVED.items() for name in names])

@@ -4,6 +4,6 @@
     python -m tools.surface --write    add what is new, at a release; nothing that breaks the list is written
 
 `today` reads the product, `command_forms` and `call_forms` say whether one form of a thing does all that another did, and
-`released` is the list and the comparison. `recorded` reads a second account of each release.
+`released` is the list and the comparison.
 Fields of JSON are compared on real output, by `tests/support/samples/released_session.py`.
 """

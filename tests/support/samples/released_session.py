@@ -59,6 +59,8 @@ endpoints = ["{endpoint}"]
 tier = "own"
 site = "fra"
 repositories = ["near", "far", "files"]
+watch = true
+keys_elsewhere = false
 """
 """Every key of the released commit but those of certificates and companions, which name files of their own."""
 
