@@ -201,6 +201,10 @@ class World:
     def serves(self, host: Host) -> bool:
         return host.condition in (Condition.ALONE, Condition.FOUNDED_ALONE) or host in self.majority
 
+    def runs(self, host: Host) -> bool:
+        """Whether `host` runs a member of the original cluster, with or without a leader."""
+        return host.condition in (*CONNECTED, *BEHIND_A_FIREWALL, Condition.LEARNER)
+
     def host_named(self, name: str) -> Host:
         return next(host for host in self.hosts if host.name == name)
 
@@ -263,6 +267,22 @@ def seen_from(world: World, here: Host, *, has_lists: bool = True) -> ClusterSta
     return ClusterState(members=tuple(members), sources=tuple(sources))
 
 
+def seen_by_doctor(world: World, here: Host) -> ClusterState:
+    """As `seen_from`, with two more facts: a member without a leader tells its status, and an emptied one shows a break."""
+    state = seen_from(world, here)
+    own, *others = state.members
+
+    def completed(member: MemberState) -> MemberState:
+        host = world.host_named(member.name)
+        if host.condition is Condition.FOUNDED_ALONE:
+            return replace(member, open_break="its backup")
+        if world.runs(host) and host.condition is not Condition.CUT_OFF:
+            return replace(member, lists=_list(world), revision=len(host.history) + 1)
+        return member
+
+    return replace(state, members=(own, *map(completed, others)))
+
+
 def seen_with_votes(world: World, founder: Host) -> tuple[ClusterState, Source]:
     """All hosts that answer stand by, and `founder` has their lines. The source is its own data."""
     lines = (_member(world, host, 0, is_examined=host in world.answering) for host in world.hosts)
@@ -309,7 +329,7 @@ def fingerprint(history: History) -> Fingerprint:
 
 def _member(world: World, host: Host, revision: int, *, is_examined: bool) -> MemberState:
     condition, serves = host.condition, world.serves(host)
-    runs = condition in (*CONNECTED, *BEHIND_A_FIREWALL, Condition.LEARNER)
+    runs = world.runs(host)
     is_reached = is_examined or (runs and condition not in (Condition.CUT_OFF, Condition.ISOLATED))
     status = Status.SERVES if serves else Status.SILENT if not is_reached else Status.RUNS if runs else Status.STOPPED
     member = MemberState(

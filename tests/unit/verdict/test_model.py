@@ -14,9 +14,10 @@ import pytest
 
 import backstay.verdict
 from backstay.history.heads import KnownState
-from backstay.verdict import guard, membership, table, verdicts, writes
+from backstay.verdict import guard, member_recovery, membership, table, verdicts, writes
 from backstay.verdict.description import describe, describe_links
 from backstay.verdict.guard import members_to_confirm
+from backstay.verdict.member_recovery import MemberRecovery, choose_member_recovery
 from backstay.verdict.source_options import SourceOptions
 from backstay.verdict.state import ClusterState, Data, MemberState, Source
 from backstay.verdict.table import Request, decide
@@ -37,6 +38,7 @@ from tests.support.incidents.cluster_model import (
     World,
     fingerprint,
     history_of,
+    seen_by_doctor,
     seen_by_hosts,
     seen_from,
     seen_with_votes,
@@ -108,6 +110,7 @@ def faults_of(world: World) -> Iterator[str]:
     yield from contradictions_of_doctor(world, best)
     for here in (host for host in world.answering if host.condition is not Condition.STRANGER):
         yield from contradictions(world, best, here)
+        yield from wrong_member_recovery(world, here)
         if here.history and here.condition is not Condition.DIVERGED:  # a damaged value leaves no trace in a log
             yield from false_claims(world, here)
             yield from false_claims_of_backup(world, here)
@@ -299,6 +302,34 @@ def contradictions(world: World, best: verdicts.Verdict, here: Host) -> Iterator
             yield f"--join on {here.name} gives up writes without a name"
 
 
+def wrong_member_recovery(world: World, here: Host) -> Iterator[str]:
+    """What doctor says about the other members, when it tells `here` how to get data again, must be true."""
+    others = [host for host in world.hosts if host is not here]
+    serving = [host for host in others if world.serves(host)]
+    way, member = choose_member_recovery(seen_by_doctor(world, here), [host.name for host in others])
+    named = world.host_named(member.name)
+    match way:
+        case MemberRecovery.CHOOSE_SIDE:
+            is_true = named in serving and not {named, here} <= set(world.majority)
+        case MemberRecovery.REVERT_CLUSTER:
+            is_true = here in world.majority and bool(others)
+        case MemberRecovery.REPLACE_EMPTIED_MEMBERS:
+            is_true = bool(serving) and not any(host.history for host in serving)
+        case MemberRecovery.RESTORE_ONLY_MEMBER:
+            is_true = not others
+        case MemberRecovery.JOIN_AFTER_ELECTION:
+            has_majority = 2 * sum(host.is_voter for host in others) > len(world.voters)
+            is_true = has_majority and not serving and all(world.runs(host) and host.history for host in others)
+        case MemberRecovery.CONTINUE_ON_OTHER:
+            is_true = others == [named] and not serving and world.runs(named) and bool(named.history)
+        case MemberRecovery.FIND_OTHERS:
+            is_true = bool(others) and not serving
+        case _:
+            assert_never(way)
+    if not is_true:
+        yield f"{here.name} is told {way.name} with {named.name}"
+
+
 def false_claims(world: World, founder: Host) -> Iterator[str]:
     """With votes by hand, and the data of `founder` as the source."""
     state, source = seen_with_votes(world, founder)
@@ -381,20 +412,15 @@ def test_the_model_produces_every_verdict_and_runs_every_statement(monkeypatch: 
     random.Random(0).shuffle(everything)
 
     def noted(state: ClusterState, request: Request = table.NO_REQUEST) -> verdicts.Verdict:
-        assert all(member.serves for member in state.members if member.serves_with_others)
         unseen.discard(type(result := table.decide(state, request)))
         return result
 
     monkeypatch.setattr(sys.modules[__name__], "decide", noted)
 
-    def missing() -> list[str]:
-        """`decide` does not call `member_recovery`, which the tests of doctor cover."""
-        return [line for line in coverage.missing if not line.startswith("member_recovery.py:")]
-
     with StatementCoverage(backstay.verdict) as coverage:
-        for world in itertools.takewhile(lambda _: unseen or missing(), everything):
+        for world in itertools.takewhile(lambda _: unseen or coverage.missing, everything):
             list(faults_of(world))
-    assert (unseen, missing()) == (set(), [])
+    assert (unseen, coverage.missing) == (set(), [])
 
 
 def is_never_ahead(*_: object) -> bool:
@@ -434,6 +460,10 @@ OLD_FAULTS: dict[str, tuple[World, list[tuple[object, str, Callable[..., object]
     "all members stop at once": (
         World.of((Condition.EMPTIED, Condition.EMPTIED, S), Store.FILLED, Backup.NONE),
         [(guard, "lacks_data", lambda _: False)],
+    ),
+    "a member is sent to join others that have no data": (
+        World.of((D, Condition.CUT_OFF, Condition.CUT_OFF), Store.EMPTIED, Backup.NONE),
+        [(member_recovery, "have_data", lambda _: True)],
     ),
     "three restores are one cluster": (
         World.of((A, A, A), Store.FILLED, Backup.NONE),
