@@ -15,9 +15,7 @@ from typing import Any
 import hypothesis
 import pytest
 
-from backstay.cli.commands.kube import restore as kube_restore
 from backstay.crypto import key_slots
-from backstay.resolve import clusters, etcd_program, recent_history
 from backstay.runtime import native
 from backstay.telemetry import redaction
 from tests.support.commands import suggestion_check
@@ -30,15 +28,6 @@ from tests.support.harness.suite_selection import selected_suite
 from tests.support.server import store_servers
 from tests.support.server.etcd_server import BackstayServer
 from tools.suites import SOAK
-
-KEPT_SETTINGS = (
-    "BACKSTAY_NATIVE",
-    "BACKSTAY_PEERS",
-    "BACKSTAY_OPERATOR_MANIFESTS",
-    "BACKSTAY_BITNAMI",
-    "BACKSTAY_MILVUS_ETCD",
-)
-FOREIGN_SETTINGS = ("BACKSTAY_", "ETCD_", "ETCDCTL_", "ETCDUTL_", "SUDO_", "JOURNAL_STREAM")
 
 LAST_WORDS_SECONDS = 60.0
 
@@ -57,22 +46,9 @@ pytest.register_assert_rewrite(
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """No test sees the settings of the person who runs it, and gRPC never handles forks."""
-    for name in list(os.environ):
-        if name.startswith(FOREIGN_SETTINGS) and name not in KEPT_SETTINGS:
-            del os.environ[name]
+    """gRPC never handles forks, tests can interrupt their processes, and every suggested command is checked."""
     os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
-    # No test asks this machine, or what it runs on, for a role at AWS: neither in this process nor in its children.
-    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    os.environ["AWS_CONFIG_FILE"] = os.environ["AWS_SHARED_CREDENTIALS_FILE"] = os.devnull
-    # Unasked, no command in this process takes an etcd or a kubeconfig from this machine, or from the processes of another test.
-    for module in (etcd_program, recent_history, kube_restore):
-        module.host_root = lambda environment: Path(environment.get("BACKSTAY_HOST_ROOT") or "/nonexistent")  # type: ignore[attr-defined]
-    # Whoever answers at etcd's default address is not ours.
-    clusters.reach.__kwdefaults__["listens"] = lambda endpoint: endpoint.port != 2379 and clusters.listens(endpoint)
-    if (
-        signal.getsignal(signal.SIGINT) is signal.SIG_IGN
-    ):  # a shell's background job, and then all that the tests interrupt
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # as in a shell's background job, whose children inherit that
         signal.signal(signal.SIGINT, signal.default_int_handler)
     hypothesis.settings.load_profile("soak" if selected_suite(config) is SOAK else "test")
     key_slots.Argon2id = CachedArgon2id

@@ -102,6 +102,7 @@ def test_the_file_that_was_named_counts(file: Path, capsys: pytest.CaptureFixtur
     assert "configuration-not-found" in capsys.readouterr().err
 
 
+@pytest.mark.usefixtures("without_sandbox")
 def test_a_directory_that_this_user_may_not_enter_has_no_configuration() -> None:
     """`sudo -u backup backstay run` begins in root's own directory; the file in /etc counts."""
     is_root = os.geteuid() == 0

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
-from backstay.config import search_path
 from backstay.host import systemd
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from backstay.testing import Etcd
 from tests.support.hosts.unit_runner import UnitRunner
 
@@ -107,7 +107,7 @@ def test_the_configuration_is_found_from_any_directory_and_another_one_is_not_re
     assert not link.is_symlink()
     host.run("deploy", "systemd", "--start")
     with monkeypatch.context() as patch:
-        patch.setattr(search_path, "SYSTEM", link)
+        patch.setenv(SANDBOX_VARIABLE, str(host.root))
         patch.chdir(host.units)
         assert host.run("list", "near") == []
 

@@ -18,6 +18,7 @@ import pytest
 from backstay import connect, errors
 from backstay.cli.app import run
 from backstay.cli.context import Call
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.kubernetes.small_api_server import SmallApiServer, small_api_server
@@ -362,7 +363,7 @@ def test_the_secured_history_is_unreadable_on_the_disk_and_after_a_restart(
     assert day.snapshots and not any(b"made-today" in content for content in stored)
     day.compact()
     (tmp_path / "memory").mkdir()
-    monkeypatch.setattr("backstay.resolve.secured_history._IN_MEMORY", tmp_path / "memory")
+    monkeypatch.setenv(SANDBOX_VARIABLE, str(tmp_path / "memory"))
     assert day.restore("near -n shop", 0, 3)["gap"]
 
 

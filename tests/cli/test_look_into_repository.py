@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from backstay.runtime import machine
 from backstay.sources import key_text
 from tests.support.backups.sample_repository import CANARY, Cluster
 from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
@@ -92,6 +93,6 @@ def test_a_remote_repository_is_read_once_and_kept_encrypted(
     assert not [path for path in files if CANARY in path.read_bytes()]
     # Where a directory is not said it is the user's own, and never that of somebody without a home.
     assert cli.json(*asked[:-2], HOME=str(cli.directory / "home"))["text"] == CANARY.decode()
-    assert (cli.directory / "home/.cache/backstay").is_dir()
+    assert (machine.root() / "var/cache/backstay").is_dir()
     assert cli.json("keys", cli.place, "--cache", cli.directory / "own", "-i", cli.key)
     assert not (cli.directory / "own").exists()

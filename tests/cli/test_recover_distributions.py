@@ -528,14 +528,12 @@ def test_talos_looks_at_the_volume_of_etcd_and_keeps_its_data_before_it_wipes(
 @pytest.mark.parametrize("words", [("recover", "--from", "etcd.db"), ("config", "init", "--to", "backups")])
 def test_microk8s_is_told_that_it_has_dqlite(
     words: tuple[str, ...],
-    refusing: str,
     tmp_path: Path,
     snapshot: Path,
     capsys: Capture,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("backstay.resolve.clusters.DEFAULT_ENDPOINT", refusing)
     root = distribution_hosts.microk8s("unix:///backend/kine.sock:12379").write(tmp_path / "host")
     assert run(words, {"BACKSTAY_HOST_ROOT": str(root), "HOME": str(tmp_path)}) != 0
     said = " ".join(capsys.readouterr().err.split())
@@ -550,13 +548,11 @@ def test_microk8s_is_told_that_it_has_dqlite(
 def test_a_laptop_is_told_in_which_container_its_etcd_runs(
     words: tuple[str, ...],
     label: dict[str, str],
-    refusing: str,
     tmp_path: Path,
     capsys: Capture,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("backstay.resolve.clusters.DEFAULT_ENDPOINT", refusing)
     for name, labels, runs in (("ended", label, False), ("idle", {}, True), ("node", label, True)):
         file = tmp_path / "var/lib/docker/containers" / name / "config.v2.json"
         file.parent.mkdir(parents=True)

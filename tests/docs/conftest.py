@@ -1,12 +1,7 @@
-"""The scenes replace `SYSTEM_STATE`. A module that was first imported during a scene would keep that value for later tests."""
+"""What all sessions of the manual share."""
 
 import pytest
 
-import backstay.cli.commands.doctor
-import backstay.cli.commands.recover.command
-import backstay.cli.remote_session
-import backstay.remote.statefulset.job
-import backstay.resolve.recovery.own_backups  # noqa: F401
 from backstay.doctor.probes import vitals
 
 

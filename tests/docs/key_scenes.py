@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from backstay.resolve import repositories
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from tests.support.backups.sample_repository import Cluster
 
 _FILES = {
@@ -31,7 +31,7 @@ def key_holders(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
         (root / path).parent.mkdir(parents=True, exist_ok=True)
         (root / path).write_text(content, encoding="utf-8")
         (root / path).chmod(0o600)
-    patch.setattr(repositories, "SYSTEM_STATE", str(root / "var/lib/backstay"))
+    patch.setenv(SANDBOX_VARIABLE, str(root))
     environment = {"BACKSTAY_STATE_DIR": str(root / "var/lib/backstay"), "TMPDIR": str(root / "var/lib")}
     cluster = Cluster()
     cluster.put(b"/registry/secrets/shop/payment", b"k8s:enc:aescbc:v1:key1:" + bytes(64))

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from backstay.host import LocalHost
-from backstay.resolve import clusters
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.harness.suspension import suspend
@@ -66,9 +65,7 @@ def waiting_manager(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     manifests = root / "etc/kubernetes/manifests"
     manifests.mkdir(parents=True)
     (manifests / "main.manifest").write_text(_MANAGER)
-    with _silent_address() as address:
-        patch.setattr(clusters, "DEFAULT_ENDPOINT", address)  # another etcd may listen at the usual one
-        yield
+    yield
 
 
 @contextmanager

@@ -11,7 +11,7 @@ import pytest
 
 from backstay.host import systemd
 from backstay.lab.cluster.certificates import make_certificates
-from backstay.resolve import repositories
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 from tests.support.harness import peers
@@ -42,9 +42,7 @@ def control_plane(root: Path, patch: pytest.MonkeyPatch) -> Iterator[Etcd]:
     for directory in ("etc/kubernetes/manifests", "mnt", "srv", "var/lib/etcd"):
         (root / directory).mkdir(parents=True)
     make_certificates(root / "etc/kubernetes/pki")
-    state = root / "var/lib/backstay"
-    patch.setattr(repositories, "SYSTEM_STATE", str(state))
-    patch.setattr(repositories, "usual_state_directory", lambda *_: state)  # as for root, whom `sudo` stands for
+    patch.setenv(SANDBOX_VARIABLE, str(root))
     patch.setattr(systemd, "running_systemd", lambda: UnitRunner(root / "etc/systemd/system"))
     patch.setattr(sys, "argv", ["backstay/__main__.py"])
     patch.setenv("HOME", str(root / "srv"))

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from backstay.resolve import repositories
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from tests.support.backups.sample_repository import Cluster
 
 _VOLUME = {
@@ -66,7 +66,7 @@ def _place(root: Path, patch: pytest.MonkeyPatch) -> Path:
     place, key = root / "mnt/backups", root / "etc/backstay/operator.key"
     for directory in (place, key.parent, root / "var/lib", root / "srv"):
         directory.mkdir(parents=True)
-    patch.setattr(repositories, "SYSTEM_STATE", str(root / "var/lib/backstay"))
+    patch.setenv(SANDBOX_VARIABLE, str(root))
     patch.setenv("HOME", str(root / "srv"))
     _done(root, "init", place, "--new-identity", key, "--recovery-kit", root / "etc/backstay/recovery-kit")
     return place

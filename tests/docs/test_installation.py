@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from backstay.runtime import native
-from tools.setup_environment import native_cache
+from tests.support.harness.sandbox import REAL_HOME
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
@@ -35,7 +35,7 @@ def clone(tmp_path: Path) -> Path:
     """A fresh clone of what is committed."""
     if not (ROOT / ".git").exists():
         pytest.skip("this tree is no clone: it came as an archive")
-    run(["git", "clone", "--quiet", "--shared", str(ROOT), str(tmp_path / "clone")], tmp_path, dict(os.environ))
+    run(["git", "clone", "--quiet", "--shared", str(ROOT), str(tmp_path / "clone")], tmp_path, os.environ | REAL_HOME)
     return tmp_path / "clone"
 
 
@@ -54,7 +54,7 @@ def test_a_line_of_the_readme_installs_backstay(tool: str, clone: Path, tmp_path
         "UV_TOOL_BIN_DIR": str(installed),
         "PIPX_HOME": str(tmp_path / "pipx"),
         "PIPX_BIN_DIR": str(installed),
-        "BACKSTAY_NATIVE_CACHE": str(native_cache()),  # what `make environment` has compiled
+        **REAL_HOME,
     }
     source = {"clone": ".", "address": f"git+file://{clone}", "wheel": str(tmp_path / "dist")}[place]
     if place == "wheel":

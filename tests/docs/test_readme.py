@@ -16,10 +16,8 @@ from backstay import errors
 from backstay.blobs.interface import Content
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
-from backstay.cli.commands.config import init as config_init
 from backstay.cli.commands.console import command as console_command
 from backstay.cli.overview import STEPS
-from backstay.config import search_path
 from backstay.console.site import Site
 from backstay.repository.points import selection
 from backstay.runtime.clock import SystemClock
@@ -39,12 +37,6 @@ ELSEWHERE = ("console", "kube shell", "kube restore", "doctor", "recover")
 only parsed, by `test_guides.py`."""
 SET_UP = ("config init", "deploy systemd")
 PAGES = ("", "/backup", "/objects", "/objects?q=web", "/object/pods/shop/web-1", "/keys", "/size")
-
-
-@pytest.fixture(autouse=True)
-def _system_configuration(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (search_path, config_init):
-        monkeypatch.setattr(module, "SYSTEM", tmp_path / "host/etc/backstay/backstay.toml")
 
 
 def as_root(root: Path) -> dict[str, str]:

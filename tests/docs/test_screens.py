@@ -31,9 +31,9 @@ from backstay.host.control_plane import API_SERVER, CONTROLLERS
 from backstay.lab.cluster.certificates import make_certificates
 from backstay.lab.cluster.control_plane import restore
 from backstay.lab.course import read_snapshot
-from backstay.resolve import repositories
 from backstay.runtime import native
 from backstay.runtime.clock import SystemClock
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from backstay.testing import Etcd
 from tests.docs import recovery_screens
 from tests.support.commands.repository_cli import forget_daily_keys
@@ -159,14 +159,12 @@ def control_plane(root: Path) -> Iterator[Host]:
     make_certificates(root / "etc/kubernetes/pki")
     (root / "course.db").write_bytes(read_snapshot("before"))
     restore(root / "course.db", root / "var/lib/etcd", "http://127.0.0.1:2380")
-    state = root / "var/lib/backstay"
     with Etcd(root / "var/lib/etcd") as etcd, pytest.MonkeyPatch.context() as patch:
         with etcd.client() as client:  # they would expire by the real clock
             for lease in sorted(client.lease.leases()):
                 client.lease.revoke(lease)
         (root / "etc/kubernetes/manifests/etcd.yaml").write_text(_STATIC_POD.format(url=etcd.endpoint))
-        patch.setattr(repositories, "SYSTEM_STATE", str(state))
-        patch.setattr(repositories, "usual_state_directory", lambda *_: state)  # as for root
+        patch.setenv(SANDBOX_VARIABLE, str(root))
         patch.setattr(systemd, "running_systemd", lambda: UnitRunner(root / "etc/systemd/system"))
         patch.setattr(native, "slowness_note", str)  # the screens are the same without cargo
         patch.setattr(sys, "argv", ["backstay/__main__.py"])

@@ -21,6 +21,7 @@ from tests.release.proof import Release, saves_verifies_and_restores
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.harness.peers import NOT_FOUND
+from tests.support.harness.sandbox import NO_SANDBOX
 from tests.support.hosts.bare_host import copied_host
 from tools.image.layout import unpack_layout
 from tools.image.root import LIBRARIES, OWN_MACHINE, PYTHON
@@ -127,7 +128,7 @@ def test_the_files_of_the_image_as_its_own_user(release: Release, etcd: EtcdProc
             *config["Entrypoint"],
             *words,
         ]
-        environment = dict(each.split("=", 1) for each in config["Env"])
+        environment = NO_SANDBOX | dict(each.split("=", 1) for each in config["Env"])
         done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
         return done.stdout

@@ -32,6 +32,7 @@ from backstay import errors
 from backstay.blobs.endpoint import authority_of, invalid, is_plain_http, switch
 from backstay.blobs.interface import BlobStore, check_name
 from backstay.https.credential_variables import tidied
+from backstay.runtime import machine
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry.redaction import register_variables
@@ -276,7 +277,7 @@ def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool
 
         raise missing_driver("sftp", "asyncssh", problem) from problem
     user = where.user or environment.get("USER") or _account().pw_name
-    home = Path(environment.get("HOME") or _account().pw_dir)
+    home = machine.home(environment)
     keys: tuple[Path, ...]
     if chosen := environment.get("BACKSTAY_SFTP_KEY"):
         keys = (Path(chosen).expanduser(),)

@@ -13,7 +13,7 @@ from backstay.remote.recovery import encryption_keys, inspection, journal, previ
 from backstay.remote.session import Session, serve
 from backstay.remote.statefulset import selinux, volume
 from backstay.resolve.clusters import host_root
-from backstay.resolve.repositories import SYSTEM_STATE
+from backstay.runtime.machine import SYSTEM_STATE
 from backstay.runtime.sudo_path import programs_hidden_from_sudo
 
 FUNCTIONS = (

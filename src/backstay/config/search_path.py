@@ -17,20 +17,17 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import fragment
+from backstay.runtime import machine
 
 NAME = "backstay.toml"
 VARIABLE = "BACKSTAY_CONFIG"
 _AS_ROOT = "run the command with sudo, or as a user who may read this directory"
-SYSTEM = Path("/etc/backstay") / NAME
 
 
 def candidates(environment: Mapping[str, str], directory: Path) -> tuple[Path, ...]:
     """The usual places in their order; `directory` is where the command runs."""
-    home, chosen = environment.get("HOME", ""), environment.get("XDG_CONFIG_HOME", "")
-    # The specification of XDG_CONFIG_HOME says that programs must ignore a relative path.
-    base = Path(chosen) if chosen.startswith("/") else Path(home) / ".config" if home.startswith("/") else None
-    personal = () if base is None else (base / "backstay" / NAME,)
-    return (directory / NAME, *personal, SYSTEM)
+    paths = (directory / NAME, machine.personal_configuration(environment), machine.system_configuration())
+    return tuple(path for path in paths if path is not None)
 
 
 def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
@@ -95,8 +92,8 @@ def _of_sudo_user(environment: Mapping[str, str]) -> Path | None:
     """The configuration in the home directory of the user who typed `sudo`; None if there is none."""
     user = environment.get("SUDO_USER", "")
     home = os.path.expanduser(f"~{user}") if user.isidentifier() else ""
-    path = Path(home) / ".config" / "backstay" / NAME
-    return path if home.startswith("/") and os.path.isfile(path) else None
+    path = machine.personal_configuration({"HOME": home})
+    return path if path is not None and os.path.isfile(path) else None
 
 
 def _is_hidden(path: Path) -> bool:

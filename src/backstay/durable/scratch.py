@@ -6,8 +6,10 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-_IN_MEMORY, _ON_DISK = Path("/tmp"), Path("/var/tmp")
-"""The usual directory for temporary files, which is in memory on many systems; and the usual directory for large files."""
+from backstay.runtime import machine
+
+_IN_MEMORY = Path("/tmp")
+"""The usual directory for temporary files, which is in memory on many systems."""
 
 
 def scratch_place(environment: Mapping[str, str] = os.environ) -> Path:
@@ -15,5 +17,6 @@ def scratch_place(environment: Mapping[str, str] = os.environ) -> Path:
     import tempfile  # most commands create no temporary files
 
     said = Path(environment.get("TMPDIR") or tempfile.gettempdir())
-    is_better = said == _IN_MEMORY and os.access(_ON_DISK, os.W_OK | os.X_OK)
-    return _ON_DISK if is_better else said
+    on_disk = machine.scratch_directory()
+    is_better = said == _IN_MEMORY and os.access(on_disk, os.W_OK | os.X_OK)
+    return on_disk if is_better else said

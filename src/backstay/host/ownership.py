@@ -13,6 +13,7 @@ from pathlib import Path
 from backstay.durable import translated
 from backstay.host.accounts import ids_of
 from backstay.host.discovery import discover
+from backstay.runtime import machine
 
 _LABEL = "security.selinux"
 
@@ -33,7 +34,11 @@ def owner_of_restored(directory: Path) -> tuple[int, int] | None:
         return None
     absolute = directory.absolute()
     user = next(
-        (installation for installation in discover().found if installation.data_dir == absolute and installation.user),
+        (
+            installation
+            for installation in discover(machine.root()).found
+            if installation.data_dir == absolute and installation.user
+        ),
         None,
     )
     if user is not None and (ids := ids_of(Path("/"), user.user, user.group)) is not None:

@@ -25,6 +25,7 @@ from backstay.lab.cluster.settings import make_settings
 from backstay.lab.isolation import process_marks
 from backstay.lab.shell import write_kubeconfig
 from backstay.lab.state.directories import LabDirectory
+from backstay.runtime.machine import SANDBOX_VARIABLE
 
 _MODULES = {"backstay": "backstay", "kubectl": "backstay.lab.tools.kubectl"}
 
@@ -77,8 +78,7 @@ class SampleCluster:
             **scene.settings.python,
             process_marks.INSIDE: str(scene.place.behind),
             "BACKSTAY_HOST_ROOT": str(scene.host),
-            "BACKSTAY_STATE_DIR": str(scene.path("var/lib/backstay")),
-            "BACKSTAY_CACHE_DIR": str(scene.path("var/cache/backstay")),
+            SANDBOX_VARIABLE: str(scene.host),
             "KUBECONFIG": str(scene.place.behind / "kubeconfig"),
         }
 

@@ -17,6 +17,7 @@ from backstay.lab.cluster.settings import LabSettings
 from backstay.lab.definition import Lab
 from backstay.lab.isolation import process_marks
 from backstay.lab.state.directories import LabDirectory, write_whole
+from backstay.runtime.machine import SANDBOX_VARIABLE
 
 FOREIGN = ("KUBE", "ETCD", "BACKSTAY_", "AWS_", "AZURE_", "GOOGLE_", "GCLOUD_", "CLOUDSDK_", "VAULT_", "HELM_", "TALOS")
 GATED = ("etcd", "etcdctl", "etcdutl", "backstay")
@@ -72,16 +73,24 @@ def shell_environment(
     kept = {name: text for name, text in environment.items() if not name.startswith(FOREIGN)}
     host = lab_dir.host / settings.hosts[0]
     own = {
-        process_marks.INSIDE: str(lab_dir.behind),
-        "BACKSTAY_HOST_ROOT": str(host),
-        "BACKSTAY_CONFIG": str(lab_dir.behind / "backstay.toml"),
-        "KUBECONFIG": str(lab_dir.behind / "kubeconfig"),
+        **sandbox_variables(lab_dir, host),
         "PATH": f"{lab_dir.behind / 'bin'}{os.pathsep}{_outer_path(environment)}",
         "HISTFILE": str(lab_dir.behind / "history"),
         "LAB_NAME": lab.name,
         "LAB_MINUTES": str(lab.words.minutes),
     }
     return kept | own | lab_variables(lab, settings)
+
+
+def sandbox_variables(lab_dir: LabDirectory, host: Path) -> dict[str, str]:
+    """The variables that keep a program inside the lab, on `host`. Even a backstay.toml in its directory does not count."""
+    return {
+        process_marks.INSIDE: str(lab_dir.behind),
+        SANDBOX_VARIABLE: str(lab_dir.behind),
+        "BACKSTAY_HOST_ROOT": str(host),
+        "BACKSTAY_CONFIG": str(lab_dir.behind / "backstay.toml"),
+        "KUBECONFIG": str(lab_dir.behind / "kubeconfig"),
+    }
 
 
 def lab_variables(lab: Lab, settings: LabSettings) -> dict[str, str]:

@@ -27,7 +27,6 @@ from backstay.backups.deploy.systemd_install import UNITS, changed_units, enable
 from backstay.blobs.local import LocalStore
 from backstay.config.model import Cluster, Configuration, Form
 from backstay.config.parser import load, read
-from backstay.config.search_path import SYSTEM
 from backstay.crypto.signatures import SEED_SIZE, SigningKey
 from backstay.durable import rewrite
 from backstay.etcd.client import Client
@@ -49,7 +48,9 @@ from backstay.resolve.connection_options import resolve
 from backstay.resolve.deployments import deployment_from
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
 from backstay.resolve.repository_names import connection_to, named_cluster
+from backstay.runtime import machine
 from backstay.runtime.child_processes import program_of
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.encoding import decode_text
 
@@ -151,13 +152,15 @@ def _with_variables(setup: Setup, environment: Mapping[str, str], key_services: 
 
 def _deployment(setup: Setup, text: str, state: str, key_services: Sequence[str]) -> Deployment:
     configuration, cluster = _parse(text, setup.cluster)
-    deployment = deployment_from(configuration, cluster, text, state=state, metrics=setup.metrics_dir or "")
+    deployment = deployment_from(
+        configuration, cluster, text, state=state, metrics=setup.metrics_dir or "", default_state=machine.system_state()
+    )
     return replace(deployment, credentials=(*deployment.credentials, *key_services))
 
 
 def _parse(text: str, cluster: str) -> tuple[Configuration, Cluster]:
-    configuration = read(text.encode()).require(SYSTEM.name)
-    return configuration, named_cluster(configuration, cluster, SYSTEM)
+    configuration = read(text.encode()).require(SYSTEM_CONFIGURATION.name)
+    return configuration, named_cluster(configuration, cluster, SYSTEM_CONFIGURATION)
 
 
 def _label_of(host: str) -> str:
@@ -191,7 +194,7 @@ def _sign(request: SigningRequest, label: str, root: SigningKey, now: datetime) 
 
 def read_setup(session: Session) -> Setup | None:
     """The configuration and the credentials of this host; None if it has no backstay.toml."""
-    file = host_root(session.environment) / SYSTEM.relative_to("/")
+    file = host_root(session.environment) / SYSTEM_CONFIGURATION.relative_to("/")
     if not file.exists():
         return None
     setup = Setup(configuration=decode_text(file.read_bytes()))
@@ -203,7 +206,9 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
     local = _Installation(session, setup)
     _systemd(local.root)
     if local.text != setup.configuration:
-        session.warn(f"{SYSTEM} stays as it is, because this host has other certificates, or further clusters")
+        session.warn(
+            f"{SYSTEM_CONFIGURATION} stays as it is, because this host has other certificates, or further clusters"
+        )
     admit = {}
     key_services: set[str] = set()
     for entry in local.cluster.repositories:
@@ -217,7 +222,7 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
         cluster_id = client.maintenance.status().header.cluster_id
     files = [f"/{UNITS}/{name}" for name in changed_units(local.units(session), local.root / UNITS, local.state)]
     if local.text != local.old_text:
-        files.insert(0, str(SYSTEM))
+        files.insert(0, str(SYSTEM_CONFIGURATION))
     return HostPlan(cluster_id=cluster_id, files=tuple(files), admit=admit, key_services=tuple(sorted(key_services)))
 
 
@@ -278,7 +283,7 @@ class _Installation:
         self._session = session
         self._setup = setup
         self.root = host_root(session.environment)
-        self.file = self.root / SYSTEM.relative_to("/")
+        self.file = self.root / SYSTEM_CONFIGURATION.relative_to("/")
         self.old_text = decode_text(self.file.read_bytes()) if self.file.exists() else None
         self.text = self._choose_text()
         configuration, self.cluster = _parse(self.text, setup.cluster)
@@ -324,7 +329,8 @@ class _Installation:
         if missing:
             raise errors.HOSTS_DIFFER.error(
                 f"backstay.toml names {missing[0]}, which this host does not have",
-                next_step=f"give this host its own {SYSTEM}, with its endpoint and certificates, and run the command again",
+                next_step=f"give this host its own {SYSTEM_CONFIGURATION}, with its endpoint and certificates, and run the "
+                "command again",
             )
         return self._setup.configuration
 

@@ -22,14 +22,13 @@ from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, suggest
 from backstay.etcd.connection_options import CONTAINER_DOMAIN, ConnectionOptions, Credentials, Endpoint
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.host_root import host_root as host_root
+from backstay.runtime import machine
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 from backstay.telemetry.details import tell_detail
 
 if TYPE_CHECKING:  # loaded when needed: most sources are files
     from backstay.host.discovery import Discovery, Installation
-
-DEFAULT_ENDPOINT = "127.0.0.1:2379"
 
 _PROBE_SECONDS = 0.3
 _UNVERIFIED = (
@@ -74,7 +73,7 @@ def listens(endpoint: Endpoint) -> bool:
     return True
 
 
-def reach_and_report(connection: ConnectionSettings, reporter: Reporter, *, root: Path = Path("/")) -> Reached:
+def reach_and_report(connection: ConnectionSettings, reporter: Reporter, *, root: Path | None = None) -> Reached:
     """Like `reach`, but also report where the options come from."""
     for remark in connection.remarks:
         reporter.warn(remark)
@@ -86,7 +85,7 @@ def reach_and_report(connection: ConnectionSettings, reporter: Reporter, *, root
 def reach(
     connection: ConnectionSettings,
     *,
-    root: Path = Path("/"),
+    root: Path | None = None,
     listens: Callable[[Endpoint], bool] = listens,
     data_dir: Path | None = None,
 ) -> Reached:
@@ -95,7 +94,7 @@ def reach(
     Raises `NO_ETCD_FOUND`, whose details are the searched places; `CREDENTIALS_UNREADABLE`, with the users who may read the files;
     and `USAGE` for settings that contradict each other.
     """
-    reached = _choose(connection, root, listens, data_dir)
+    reached = _choose(connection, root or machine.root(), listens, data_dir)
     if connection.insecure_skip_tls_verify:
         return replace(reached, reasons=(*reached.reasons, _UNVERIFIED))
     return reached
@@ -185,15 +184,17 @@ def _with_container_addresses(options: ConnectionOptions, root: Path) -> Connect
 def _use_default_endpoint(
     connection: ConnectionSettings, discovery: Discovery, listens: Callable[[Endpoint], bool]
 ) -> Reached:
+    endpoint = machine.default_endpoint()
+    if endpoint is None:
+        raise _no_etcd(discovery, "no etcd is installed here")
     credentials, _ = _complete_credentials(connection, Credentials())
-    options = _options((DEFAULT_ENDPOINT,), credentials, connection)
+    options = _options((endpoint,), credentials, connection)
     if listens(options.endpoints[0]):
         reason = f"etcd: {options.endpoints[0]} (etcd's usual address; a server answers there)"
         reasons = (*discovery.reasons[1:], reason)  # the first reason is "no etcd was found"
         return Reached(options, reasons, is_doubtful=bool(discovery.findings))
     from backstay.host.discovery.listen_addresses import addresses_with_server
 
-    passed_over = "; ".join(str(finding) for finding in discovery.findings)
     elsewhere = addresses_with_server(options.endpoints[0].port)
     if elsewhere:
         raise errors.NO_ETCD_FOUND.error(
@@ -201,10 +202,15 @@ def _use_default_endpoint(
             why=f"a server on this host listens at {', '.join(elsewhere)} instead",
             next_step=f"if that server is your etcd, add `{fragment('--endpoints {}', elsewhere[0])}`",
         )
+    raise _no_etcd(discovery, f"no etcd is installed here, and nothing answers at {options.endpoints[0]}")
+
+
+def _no_etcd(discovery: Discovery, usual_reason: str) -> errors.BackstayError:
+    passed_over = "; ".join(str(finding) for finding in discovery.findings)
     why, step = _without_etcd(discovery)
-    raise errors.NO_ETCD_FOUND.error(
+    return errors.NO_ETCD_FOUND.error(
         "you specified no etcd, and this host has none",
-        why=passed_over or why or f"no etcd is installed here, and nothing answers at {options.endpoints[0]}",
+        why=passed_over or why or usual_reason,
         next_step="" if passed_over else step,
         details=f"looked for etcd in {', '.join(discovery.looked_at)}",
     )

@@ -23,19 +23,21 @@ _ANSWER_SECONDS = 20.0
 _LONGEST_RUN = timedelta(hours=4)
 
 
-def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Deployment:
+def deployment_of(path: Path, cluster: str, *, state: str, metrics: str, default_state: Path) -> Deployment:
     """The deployment of `cluster` in the file `path`, or of its only cluster. Raises `USAGE`, and the errors of `load`."""
     configuration = load(path)
     chosen = named_cluster(configuration, cluster, path)
-    return deployment_from(configuration, chosen, decode_text(path.read_bytes()), state=state, metrics=metrics)
+    return deployment_from(
+        configuration, chosen, decode_text(path.read_bytes()), state=state, metrics=metrics, default_state=default_state
+    )
 
 
 def deployment_from(
-    configuration: Configuration, chosen: Cluster, text: str, *, state: str, metrics: str
+    configuration: Configuration, chosen: Cluster, text: str, *, state: str, metrics: str, default_state: Path
 ) -> Deployment:
     """The deployment of a cluster of the `configuration` with this `text`. Raises `USAGE`."""
     promise = promise_of(chosen)
-    state = state or str(configuration.state_dir or repositories.SYSTEM_STATE)
+    state = state or str(configuration.state_dir or default_state)
     configured_metrics = PurePosixPath(configuration.metrics_dir) if configuration.metrics_dir else None
     rpo, schedule = chosen.tier.rpo.length, chosen.tier.schedule
     # A run that hangs must not delay the next run beyond the RPO.

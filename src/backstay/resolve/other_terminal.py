@@ -6,9 +6,9 @@ import os
 import shutil
 
 from backstay import errors
-from backstay.config.search_path import SYSTEM
 from backstay.errors.known_values import Shell, current_shell
 from backstay.resolve.repositories import Access
+from backstay.runtime import machine
 
 
 def other_terminal(access: Access) -> Shell:
@@ -30,4 +30,4 @@ def _configuration(access: Access) -> str:
         file = access.configuration_file()
     except errors.ConfigurationNotFound:
         return ""
-    return "" if os.path.realpath(file) == os.path.realpath(SYSTEM) else os.path.abspath(file)
+    return "" if os.path.realpath(file) == os.path.realpath(machine.system_configuration()) else os.path.abspath(file)

@@ -20,6 +20,7 @@ from backstay.errors.known_values import known, known_subjects
 from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
 from backstay.resolve.repository_names import Named
+from backstay.runtime import machine
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
@@ -38,7 +39,6 @@ if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read
     from backstay.snapshot.opened import Unpacking
     from backstay.telemetry import Progress
 
-SYSTEM_STATE = "/var/lib/backstay"
 _CHECKED = "checked-manifests"
 
 
@@ -153,7 +153,7 @@ class Access:
     @property
     def personal_state(self) -> str:
         """The state directory if it is not the one that root uses; otherwise empty. The units of systemd run as root."""
-        return "" if self.state_directory == Path(SYSTEM_STATE) else os.path.abspath(self.state_directory)
+        return "" if self.state_directory == machine.system_state() else os.path.abspath(self.state_directory)
 
     def identities(self) -> tuple[AgeIdentity, ...]:
         """The identities of the files and of the environment. Raises `IDENTITY_INVALID`."""
@@ -346,7 +346,7 @@ def opened_repository(
             from backstay.resolve.hints import explain_signing_key
 
             if not access.is_state_given:
-                explain_signing_key(problem, repository.id, SYSTEM_STATE, access.environment)
+                explain_signing_key(problem, repository.id, str(machine.system_state()), access.environment)
             raise
         except errors.KeyUnavailable as problem:
             explain_key(problem, access, has_read=bool(identities), has_asked=bool(more))
@@ -466,7 +466,4 @@ def usual_state_directory(environment: Mapping[str, str], configuration: Configu
     """The state directory in the configuration, or the default."""
     if configuration is not None and configuration.state_dir is not None:
         return configuration.state_dir
-    if os.geteuid() == 0:
-        return Path(SYSTEM_STATE)
-    base = environment.get("XDG_STATE_HOME") or str(Path(environment.get("HOME") or "/") / ".local" / "state")
-    return Path(base) / "backstay"
+    return machine.state_directory(environment)

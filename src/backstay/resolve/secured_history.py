@@ -18,11 +18,11 @@ from typing import Any
 from backstay import errors
 from backstay.durable import LocalDisk, make_directories, translated, write_durable
 from backstay.durable.state_directory import KUBE_RESTORE
+from backstay.runtime import machine
 from backstay.snapshot.opened import Unpacking
 
 KEPT_FOR = timedelta(days=7)
 _PATTERN = "etcd-*.db.age"
-_IN_MEMORY = Path("/dev/shm")
 
 
 def store_secured(snapshot: Path, directory: Path, time: datetime) -> Path:
@@ -47,7 +47,7 @@ def with_secured_key(unpacking: Unpacking, file: Path) -> Unpacking:
     def identities() -> Sequence[Any]:
         from backstay.crypto.identity_files import read_age_identities
 
-        return read_age_identities([(str(_IN_MEMORY), _secret())])
+        return read_age_identities([(str(machine.shared_memory()), _secret())])
 
     return replace(unpacking, identities=identities) if file.match(f"{KUBE_RESTORE}/{_PATTERN}") else unpacking
 
@@ -76,7 +76,7 @@ def _secret() -> str:
     """The key of this user, which is created on first use. Everybody may write to /dev/shm, so the directory is checked."""
     from backstay.crypto.key_slots import identity_of
 
-    file = _IN_MEMORY / f"backstay-{os.geteuid()}" / "history.key"
+    file = machine.shared_memory() / f"backstay-{os.geteuid()}" / "history.key"
     with translated(file):
         file.parent.mkdir(mode=0o700, exist_ok=True)
         found = file.parent.lstat()

@@ -31,6 +31,7 @@ from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
 from backstay.resolve.secured_history import with_secured_key
+from backstay.runtime import machine
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log
 from backstay.snapshot.opened.file_type import last_resort, other_copy
@@ -100,11 +101,7 @@ class Sources:
             return None
         if directory := self.cache or access.environment.get("BACKSTAY_CACHE_DIR", ""):
             return Path(directory)
-        base = access.environment.get("XDG_CACHE_HOME", "")
-        home = access.environment.get("HOME", "")
-        if not base and not home:
-            return None
-        return (Path(base) if base else Path(home) / ".cache") / "backstay"
+        return machine.cache_directory(access.environment)
 
     @contextmanager
     def _opened(self, source: str, reporter: Reporter, at: str) -> Iterator[Source]:

@@ -13,6 +13,8 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from backstay.runtime.machine import SANDBOX_VARIABLE
+
 _PLAIN = frozenset(
     ("PATH", "HOME", "USER", "LOGNAME", "LANG", "LANGUAGE", "TZ", "TMPDIR", "LD_LIBRARY_PATH", "XDG_RUNTIME_DIR")
 )
@@ -30,7 +32,7 @@ def environment_for(*names: str, environment: Mapping[str, str] | None = None) -
     A name that ends in `*` matches every variable with that prefix. By default, `environment` is `os.environ`.
     """
     whole = os.environ if environment is None else environment
-    prefixes = ("LC_", LAB_VARIABLE, *(name[:-1] for name in names if name.endswith("*")))
+    prefixes = ("LC_", LAB_VARIABLE, SANDBOX_VARIABLE, *(name[:-1] for name in names if name.endswith("*")))
     return {name: text for name, text in whole.items() if name in _PLAIN or name in names or name.startswith(prefixes)}
 
 

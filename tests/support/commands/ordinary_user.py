@@ -23,6 +23,7 @@ from typing import Any
 
 import backstay
 from backstay.lab.state.directories import remove
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from tests.support.commands.other_user import NOBODY
 from tests.support.harness.peers import Peer
 
@@ -76,6 +77,7 @@ def ordinary_user() -> Iterator[OrdinaryUser]:
         user.home.mkdir(mode=0o700)
         kept = {name: text for name, text in os.environ.items() if name in ("PATH", "LANG", "BACKSTAY_NATIVE")}
         user.environment = {**kept, "HOME": str(user.home), "TMPDIR": str(user.home), "PYTHONSAFEPATH": "1"}
+        user.environment[SANDBOX_VARIABLE] = str(user.home)
         if os.geteuid() == 0:
             os.chown(user.home, NOBODY, NOBODY)
             user.become = {"user": NOBODY, "group": NOBODY, "extra_groups": []}

@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.harness.peers import NOT_FOUND
+from tests.support.harness.sandbox import NO_SANDBOX
 from tools.peers.sources import Unavailable, download_debian, unpack_debian
 from tools.setup_environment import native_cache
 
@@ -38,7 +39,9 @@ class BareHost:
     def run(self, *words: str, status: int = 0, **variables: str) -> str:
         """The output of a command, which must end with `status`."""
         command = ["chroot", str(self.root), "sh", "-c", 'cd /srv && exec "$@"', "sh", *words]
-        done = subprocess.run(command, env=_ENVIRONMENT | variables, capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            command, env=NO_SANDBOX | _ENVIRONMENT | variables, capture_output=True, text=True, check=False
+        )
         assert done.returncode == status, f"{' '.join(words)}: {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout
 

@@ -10,6 +10,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+from tests.support.harness.sandbox import NO_SANDBOX
+
 START = """
 root=$1; shift
 mount --bind "$root" "$root"
@@ -41,4 +43,4 @@ def container_command(
         target.mkdir(exist_ok=True) if source.is_dir() else target.touch()
         mounts += [str(source), mount["mountPath"], "ro" if mount.get("readOnly") else "rw"]
     environment = {"PATH": "/usr/bin:/usr/sbin:/bin:/sbin"} | {each["name"]: each["value"] for each in container["env"]}
-    return [*_APART, str(root), *mounts, "--", *container["command"]], environment
+    return [*_APART, str(root), *mounts, "--", *container["command"]], environment | NO_SANDBOX

@@ -39,6 +39,7 @@ def main() -> None:
         target.close()
 
     command = [*filter(None, [variables.get("WRAPPER")]), sys.executable, "-m", "backstay", "--remote-session"]
+    variables["BACKSTAY_SANDBOX"] = os.environ["BACKSTAY_SANDBOX"]
     session = subprocess.Popen(command, env=variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     threading.Thread(target=forward, args=(sys.stdin.buffer, session.stdin), daemon=True).start()
     forward(session.stdout, sys.stdout.buffer)

@@ -21,6 +21,7 @@ def main() -> None:
         sys.exit(f"ssh: connect to host {name} port 22: No route to host")
     environment = {
         "PATH": os.environ["PATH"],
+        "BACKSTAY_SANDBOX": str(root),
         "BACKSTAY_HOST_ROOT": str(root),
         "BACKSTAY_STATE_DIR": str(root / "var/lib/backstay"),
     }

@@ -15,6 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from tests.support.harness.sandbox import NO_SANDBOX
 from tests.support.hosts.kubelet import MORTAL
 from tests.support.samples.released_program import ROOT
 
@@ -103,7 +104,9 @@ class Machine:
         )
         unshare = ["unshare", "--net", "--mount", "--pid", "--uts", "--fork", "--mount-proc", "--kill-child"]
         command = [*MORTAL, *unshare, "sh", "-c", script]
-        process = subprocess.Popen(command, env={"PATH": PATH}, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+        process = subprocess.Popen(
+            command, env={**NO_SANDBOX, "PATH": PATH}, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE
+        )
         assert process.stdout is not None
         with process.stdout:
             assert process.stdout.readline(), f"{self.name} does not boot"
@@ -138,7 +141,9 @@ class Machine:
     def start(self, words: Sequence[str], variables: Mapping[str, str], **streams: Any) -> subprocess.Popen[bytes]:
         """Start a program as root."""
         entry = ["nsenter", f"--target={self.pid}", "--net", "--mount", "--pid", "--uts"]
-        return subprocess.Popen([*entry, *words], env={"PATH": PATH, "LANG": "C.UTF-8", **variables}, **streams)
+        return subprocess.Popen(
+            [*entry, *words], env={**NO_SANDBOX, "PATH": PATH, "LANG": "C.UTF-8", **variables}, **streams
+        )
 
     def log_in(self, line: str, variables: Mapping[str, str], **streams: Any) -> subprocess.Popen[bytes]:
         """Start a line in the shell of the user."""

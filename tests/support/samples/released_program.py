@@ -23,12 +23,24 @@ from typing import Any, Self
 
 import pytest
 
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from tests.support.harness.peers import NOT_FOUND
+from tests.support.harness.sandbox import REAL_HOME
 from tools.tar_files import extract_all
 
 ROOT = Path(__file__).parents[3]
-RELEASES = ("a9cc21ad", "8964bb91", "5e986bcf", "994594d4", "79c1ae57", "b7ff140b", "6084967")
+RELEASES = ("888cf94b", "a9cc21ad", "8964bb91", "5e986bcf", "994594d4", "79c1ae57", "b7ff140b", "6084967")
 """The released commits, the newest first."""
+_SANDBOX = f'__import__("os").environ.get("{SANDBOX_VARIABLE}", "")'
+_DEFAULTS = {
+    "*personal, SYSTEM)": f"*personal, Path({_SANDBOX} + str(SYSTEM)))",
+    "return Path(SYSTEM_STATE)": f"return Path({_SANDBOX} + SYSTEM_STATE)",
+    "return Path(_SYSTEM_STATE)": f"return Path({_SANDBOX} + _SYSTEM_STATE)",
+    'ROOT") or "/")': f'ROOT") or {_SANDBOX} or "/")',
+    'ROOT_VARIABLE) or "/")': f'ROOT_VARIABLE) or {_SANDBOX} or "/")',
+    'Path("/var/tmp")': f'Path({_SANDBOX} or "/var/tmp")',
+    "if listens(options.endpoints[0]):": f"if not {_SANDBOX} and listens(options.endpoints[0]):",
+}
 # This runs in the released source tree, so it imports the names of that time.
 _PROGRAM = """
 import contextlib, io, json, os, sys
@@ -57,13 +69,29 @@ for line in sys.stdin:
 
 
 def source_of(release: str, directory: Path) -> Path:
-    """The program as it was released."""
-    packed = subprocess.run(["git", "-C", str(ROOT), "archive", release, "src"], capture_output=True, check=False)
+    """The program as it was released, except for the defaults of the machine."""
+    packed = subprocess.run(
+        ["git", "-C", str(ROOT), "archive", release, "src"],
+        env=os.environ | REAL_HOME,
+        capture_output=True,
+        check=False,
+    )
     if packed.returncode:
         pytest.skip(f"{NOT_FOUND}the history of the source code, which has release {release}")
     with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as archive:
         extract_all(archive, directory)
+    _confine_to_sandbox(directory / "src")
     return directory / "src"
+
+
+def _confine_to_sandbox(source: Path) -> None:
+    """Releases before 0.8.0 know no sandbox, and would use the configuration, the state and the etcd of this machine."""
+    for file in source.rglob("*.py"):
+        text = original = file.read_text()
+        for default, replacement in _DEFAULTS.items():
+            text = text.replace(default, replacement)
+        if text != original:
+            file.write_text(text)
 
 
 class ReleasedProgram:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.config.search_path import SYSTEM, candidates, find
+from backstay.config.search_path import candidates, find
 from backstay.errors import BackstayError
 
 
@@ -16,6 +16,7 @@ def write(path: Path) -> Path:
     return path
 
 
+@pytest.mark.usefixtures("without_sandbox")
 def test_the_first_place_that_has_one_counts(tmp_path: Path) -> None:
     environment = {"HOME": str(tmp_path / "home"), "XDG_CONFIG_HOME": str(tmp_path / "xdg")}
     here = tmp_path / "here"
@@ -30,8 +31,9 @@ def test_the_first_place_that_has_one_counts(tmp_path: Path) -> None:
     assert find("option.toml", environment, here) == by_option
 
 
+@pytest.mark.usefixtures("without_sandbox")
 def test_the_places_without_variables(tmp_path: Path) -> None:
-    assert candidates({}, tmp_path) == (tmp_path / "backstay.toml", SYSTEM)
+    assert candidates({}, tmp_path) == (tmp_path / "backstay.toml", Path("/etc/backstay/backstay.toml"))
     home = {"HOME": "/home-of-mine", "XDG_CONFIG_HOME": "relative"}
     assert candidates(home, tmp_path)[1] == Path("/home-of-mine/.config/backstay/backstay.toml")
 

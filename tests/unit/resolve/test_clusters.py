@@ -81,6 +81,7 @@ def test_explicit_certificates_and_timeouts_override_discovered_ones(host: Host)
     assert times == (7.0, 60.0, 9.0)
 
 
+@pytest.mark.usefixtures("without_sandbox")
 def test_where_nothing_is_found_etcdctls_default_is_tried(host: Host) -> None:
     reached = reach(settings(), root=host.root, listens=lambda endpoint: True)
     assert [str(endpoint) for endpoint in reached.options.endpoints] == ["http://127.0.0.1:2379"]

@@ -42,6 +42,7 @@ def test_an_etcd_without_an_installation_has_its_own_backups_and_no_others(
     flag = chance.choice("= ").join(("--listen-client-urls", ",".join((url(port, "0.0.0.0"), *second.values()))))
     process = Process(7, "etcd", ("etcd", *flag.split()), 0, variables={"PWD": "/srv"})
     monkeypatch.setattr(LocalHost, "processes", lambda _: (process,) * (way == "process" or bool(second)))
+    monkeypatch.setattr("backstay.runtime.machine.default_endpoint", lambda: "127.0.0.1:2379")
     monkeypatch.setattr(doctor_search, "reach", partial(reach, listens=lambda _: way == "usual address"))
     monkeypatch.setattr("backstay.host.discovery.listen_addresses.addresses_with_server", lambda _: [])
     monkeypatch.chdir(tmp_path)

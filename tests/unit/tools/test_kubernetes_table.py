@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 from backstay.kube.release import Release
 from backstay.kube.schema import Table, shipped_table
 from tests.support.harness.peers import NOT_FOUND
+from tests.support.harness.sandbox import REAL_HOME
 from tools.kubernetes_table.__main__ import disagreements, main
 from tools.kubernetes_table.facts import table_text
 from tools.kubernetes_table.merging import merge
@@ -95,7 +97,13 @@ def test_a_directory_without_modules_is_reported(tmp_path: Path, capsys: pytest.
 def test_the_shipped_table_agrees_with_the_modules_of_this_machine() -> None:
     go = shutil.which("go")
     cache = (
-        Path(subprocess.run([go, "env", "GOMODCACHE"], capture_output=True, text=True).stdout.strip()) if go else None
+        Path(
+            subprocess.run(
+                [go, "env", "GOMODCACHE"], env=os.environ | REAL_HOME, capture_output=True, text=True
+            ).stdout.strip()
+        )
+        if go
+        else None
     )
     found = releases(cache) if cache is not None else {}
     if not found:

@@ -13,9 +13,8 @@ from typing import NamedTuple, Protocol
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.errors.suggest import Command, fragment
 from backstay.host.discovery import systemd_syntax
+from backstay.runtime import machine
 from backstay.telemetry import Reporter
-
-_USUAL_STATE = Path("/var/lib/backstay")
 
 
 class UnitOptions(NamedTuple):
@@ -67,7 +66,7 @@ def with_installed(
                 f"backstay.toml replaces `{fragment('{} {}', Command(option), old)}` of the installed units by {setting}"
             )
             return None
-        if old != str(_USUAL_STATE):
+        if old != str(machine.system_state()):
             reporter.note(f"the units keep `{fragment('{} {}', Command(option), old)}` from the last time")
         return old
 

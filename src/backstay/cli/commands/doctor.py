@@ -39,7 +39,7 @@ from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.recovery.doctor_search import search_for
-from backstay.resolve.repositories import SYSTEM_STATE
+from backstay.runtime.machine import SYSTEM_STATE
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
 

@@ -18,6 +18,7 @@ from backstay import errors
 from backstay.formats.go_yaml import load_yaml
 from backstay.kube.api_server.proxy import proxy_of
 from backstay.kube.safe_access import text
+from backstay.runtime import machine
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.small_files import read_small
 
@@ -130,7 +131,7 @@ def kubeconfig_to_name(environment: Mapping[str, str], root: Path) -> Path | Non
 def _usual_files(environment: Mapping[str, str], root: Path | None) -> list[Path]:
     if named := [Path(entry) for entry in environment.get("KUBECONFIG", "").split(os.pathsep) if entry]:
         return [path for path in named if path.exists()]
-    own = Path(environment.get("HOME") or "~").expanduser() / _USUAL
+    own = machine.home(environment) / _USUAL
     if own.exists():
         return [own]
     if root is not None and os.path.isfile(root / _KUBEADM):

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import translated
+from backstay.runtime import machine
 
 NOTES = "notes"
 
@@ -103,7 +104,7 @@ def write_whole(path: Path, text: str, mode: int = 0o600) -> None:
 
 def labs_directory(environment: Mapping[str, str]) -> LabsDirectory:
     """The directory of this user's labs."""
-    base = environment.get("XDG_STATE_HOME") or str(Path(environment.get("HOME") or "~").expanduser() / ".local/state")
+    base = environment.get("XDG_STATE_HOME") or str(machine.home(environment) / ".local/state")
     return LabsDirectory(Path(base) / "backstay" / "labs")
 
 

@@ -15,7 +15,7 @@ from backstay.kube.values import JsonObject
 from backstay.remote.statefulset.backups import BackupCronJob
 from backstay.remote.statefulset.selinux import fixed_options
 from backstay.remote.statefulset.workload import POD_NAME, StatefulSet, words_of
-from backstay.resolve.repositories import SYSTEM_STATE
+from backstay.runtime.machine import SYSTEM_STATE
 
 CONTAINER = "backstay"
 

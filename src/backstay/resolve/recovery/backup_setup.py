@@ -16,13 +16,13 @@ from backstay import errors
 from backstay.backups.deploy.environment import storage_variables
 from backstay.blobs import parse_location
 from backstay.config.model import Cluster, Form, RepositoryEntry
-from backstay.config.search_path import SYSTEM
 from backstay.crypto.signatures import SigningKey, read_signing_keys
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.host import Host
 from backstay.resolve.recovery.configured_backups import host_configuration
 from backstay.resolve.repositories import Access
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.runtime.workers import ThreadedWorkers, outcome
 
 _ANSWER_SECONDS = 5.0
@@ -71,8 +71,8 @@ def setup_commands(cluster: Cluster, access: Access) -> list[Command]:
     commands = [suggest(OWN, "backstay admit {} --root-key {}", name, _kit(name, names, given)) for name in kept]
     for name in lost:
         has_model = bool(commands)  # `init` takes over the keys of a repository that this host writes to
-        identity = options("--new-identity", [] if has_model else [SYSTEM.with_name("operator.key")])
-        kit = SYSTEM.with_name(f"recovery-{name}.txt")
+        identity = options("--new-identity", [] if has_model else [SYSTEM_CONFIGURATION.with_name("operator.key")])
+        kit = SYSTEM_CONFIGURATION.with_name(f"recovery-{name}.txt")
         commands.append(suggest(OWN, "backstay init {} --recovery-kit {}{}", name, kit, identity))
     commands.append(suggest(OWN, "backstay deploy systemd {} --start", cluster.name))
     return [fragment("{}{}", sudo, command) for command in commands]

@@ -10,7 +10,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.parser import load
-from backstay.config.search_path import SYSTEM, VARIABLE
+from backstay.config.search_path import VARIABLE
 from backstay.errors.suggest import Command, fragment, options
 from backstay.etcd.connection_options import Endpoint, share_an_endpoint
 from backstay.host import Host
@@ -18,6 +18,7 @@ from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repository_names import configuration_file
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,4 +126,4 @@ def config_of_host(given: str, environment: Mapping[str, str], host: Host) -> st
     """The value of --config. Without one, the file of `host` counts also if its root is not `/`."""
     if given or environment.get(VARIABLE) or configuration_file("", environment, Path()) is not None:
         return given
-    return str(file) if (file := host.path(SYSTEM)).is_file() else ""
+    return str(file) if (file := host.path(SYSTEM_CONFIGURATION)).is_file() else ""

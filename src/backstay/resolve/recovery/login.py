@@ -14,12 +14,13 @@ from backstay import errors
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.config.model import Cluster
 from backstay.config.parser import load
-from backstay.config.search_path import SYSTEM, find
+from backstay.config.search_path import find
 from backstay.host.discovery import HostFiles, systemd_syntax
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.recovery.configured_backups import clusters_at
 from backstay.resolve.repository_names import connection_to
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
 
 _log = logging.getLogger(__name__)
 
@@ -56,7 +57,7 @@ def with_saved_password(
     """`connection` with the password that `deploy systemd` has saved, if it lacks the password of the user of `cluster`."""
     if not connection.needs_password or connection.user != cluster.user:
         return connection
-    file = f"{SYSTEM.parent}/{deployment_name(cluster.name)}.env"
+    file = f"{SYSTEM_CONFIGURATION.parent}/{deployment_name(cluster.name)}.env"
     try:
         variables = systemd_syntax.variables(HostFiles(host_root(environment)).read_bytes(file))
     except (OSError, ValueError):  # only root can read it

@@ -17,7 +17,8 @@ from backstay.host.discovery.identity import is_address_of, is_on_host
 from backstay.host.discovery.urls import DEFAULT_PEER_URL
 from backstay.recover.bootstrap.old_cluster import own_member
 from backstay.resolve.recovery.configured_backups import clusters_at
-from backstay.resolve.repositories import SYSTEM_STATE, Access
+from backstay.resolve.repositories import Access
+from backstay.runtime import machine
 
 
 def own_backups(etcd: Installation | None, access: Access, host: Host, cluster: str = "") -> list[list[LastBackup]]:
@@ -76,7 +77,7 @@ def possible_clusters(configuration: Configuration, urls: Sequence[str], host: H
 def state_directory_below(root: Path, access: Access) -> Path:
     """The state directory of the host whose files are below `root`."""
     state = access.state_directory
-    return root / state.relative_to("/") if state == Path(SYSTEM_STATE) else state
+    return root / machine.SYSTEM_STATE.lstrip("/") if state == machine.system_state() else state
 
 
 def remembered_members(destinations: list[list[LastBackup]]) -> tuple[Member, ...]:

@@ -29,7 +29,7 @@ from backstay.cli.output.tables import bullets, pairs
 from backstay.config import values
 from backstay.config.parser import read
 from backstay.config.problems import Wrong
-from backstay.config.search_path import NAME, SYSTEM
+from backstay.config.search_path import NAME
 from backstay.config.template import ClusterSettings, text_of
 from backstay.config.tiers import COUNTS
 from backstay.daemon.alerts import send_test
@@ -44,7 +44,7 @@ from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
-from backstay.runtime import native
+from backstay.runtime import machine, native
 from backstay.text.time_zones import local_zone_name
 
 PLACES = ("near", "far")
@@ -213,7 +213,9 @@ def command(
         call.reporting.warn(burst)
     undeletable: Sequence[str] = ()
     if not call.dry_run:
-        if file == SYSTEM:  # any other missing directory may be a typing error, or a disk that is not mounted
+        if (
+            file == machine.system_configuration()
+        ):  # any other missing directory may be a typing error, or a disk that is not mounted
             with translated(file):
                 file.parent.mkdir(exist_ok=True)
         undeletable = make_repositories(
@@ -423,7 +425,7 @@ def as_text(
 
 def next_commands(file: Path, cluster: str) -> tuple[Command, ...]:
     """The command that makes all backups from now on: by systemd, or by itself on a host without systemd."""
-    config = options("--config", [] if file in (Path(NAME), SYSTEM) else [file])
+    config = options("--config", [] if file in (Path(NAME), machine.system_configuration()) else [file])
     if systemd.running_systemd() is None:
         note = "no systemd here: keep it running"
         if os.geteuid() == 0:  # then the state directory belongs to root

@@ -24,6 +24,7 @@ from backstay.errors.suggest import ROUTINE, suggest
 from backstay.formats.cron import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
 from backstay.resolve.deployments import deployment_of
+from backstay.runtime import machine
 from backstay.text.values import span_text
 
 IMAGE = "backstay:latest"
@@ -206,7 +207,9 @@ def cronjob(
     If etcd is behind a Service (http://NAME.NAMESPACE.svc:2379), the pod is an ordinary one in that namespace. It passes the Pod
     Security level `restricted`, and gets its files from Secrets and claims.
     """
-    deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
+    deployment = deployment_of(
+        chosen_file(config), cluster, state=state_dir, metrics=metrics_dir, default_state=Path(machine.SYSTEM_STATE)
+    )
     tls = {"--cacert-secret": cacert_secret, "--cert-secret": cert_secret, "--key-secret": key_secret}
     service = ServiceOptions(
         etcd_image=etcd_image,

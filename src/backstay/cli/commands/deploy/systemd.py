@@ -22,6 +22,7 @@ from backstay.errors.suggest import ROUTINE, advice, arguments, suggest
 from backstay.resolve.clusters import host_root
 from backstay.resolve.deployments import deployment_of, host_path, key_services_of
 from backstay.resolve.repository_names import named_cluster
+from backstay.runtime import machine
 from backstay.runtime.child_processes import program_of
 
 
@@ -141,7 +142,13 @@ def systemd(
         name = named_cluster(configuration, cluster, chosen_file(config)).name
         installed = installed_options(name, directory or host_root(call.environment) / UNITS)
         wanted = with_installed(wanted, installed, configuration, call.reporting)
-    deployment = deployment_of(chosen_file(config), cluster, state=wanted.state_dir, metrics=wanted.metrics_dir or "")
+    deployment = deployment_of(
+        chosen_file(config),
+        cluster,
+        state=wanted.state_dir,
+        metrics=wanted.metrics_dir or "",
+        default_state=machine.system_state(),
+    )
     if remove:
         from backstay.cli.commands.deploy.systemd_remove import remove_units
 

@@ -14,12 +14,12 @@ from backstay.backups.deploy.environment import save_variables
 from backstay.backups.deploy.systemd_install import UNITS, enabled_units, install, link_configuration, start
 from backstay.cli.context import Call
 from backstay.cli.output.line_wrap import wrapped_lines
-from backstay.config.search_path import SYSTEM
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice
 from backstay.host import systemd
 from backstay.resolve.clusters import host_root
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
 
 
 def start_units(
@@ -46,7 +46,7 @@ def start_units(
     unit_dir = directory or root / UNITS
     replaced = install(units, unit_dir, Path(deployment.state), LocalDisk())
     save_variables(deployment, call.environment, root / f"etc/backstay/{deployment.name}.env", call.reporting)
-    link_configuration(config, root / SYSTEM.relative_to("/"), call.reporting)
+    link_configuration(config, root / SYSTEM_CONFIGURATION.relative_to("/"), call.reporting)
     with call.reporting.waiting("waiting for the end of an active backup"):
         RunJournal(Path(deployment.state), deployment.cluster, LocalDisk()).request()
     enabled = enabled_units(units)

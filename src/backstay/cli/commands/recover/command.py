@@ -46,8 +46,8 @@ from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.clusters import host_root
 from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.recovery.host import RecoveryHost
-from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
+from backstay.runtime.machine import SYSTEM_STATE
 
 if TYPE_CHECKING:
     from backstay.remote.statefulset.connection import Target

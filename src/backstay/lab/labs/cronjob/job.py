@@ -20,7 +20,7 @@ import yaml
 
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.isolation import process_marks
-from backstay.lab.shell import FOREIGN
+from backstay.lab.shell import FOREIGN, sandbox_variables
 
 MANIFEST, LOG, REQUEST = "cronjob/cronjob.yaml", "cronjob/jobs.log", "job-request"
 RUN_SECONDS = 60.0
@@ -120,10 +120,8 @@ def _environment(scene: Scene, port: int | None) -> dict[str, str]:
     kept = {name: text for name, text in os.environ.items() if not name.startswith(FOREIGN)}
     own = {
         "PATH": f"{scene.place.behind / 'bin'}{os.pathsep}{os.environ.get('PATH', os.defpath)}",
-        process_marks.INSIDE: str(scene.place.behind),
         process_marks.PROCESS: scene.settings.mark,
-        "BACKSTAY_HOST_ROOT": str(scene.host),
-        "BACKSTAY_CONFIG": str(scene.place.behind / "backstay.toml"),
+        **sandbox_variables(scene.place, scene.host),
     }
     if port is not None:
         own["BACKSTAY_ENDPOINTS"] = f"https://127.0.0.1:{port}"
