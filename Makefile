@@ -37,10 +37,10 @@ docs: ## the manual as a site with a search, in build/site; a broken link fails 
 check: environment ## lint, types and the unit tests of what changed since main (or BASE=COMMIT); about a minute
 	@BASE="$(BASE)" $(RUN) -m tools.run_tests check -- $(PYTEST_ARGS)
 
-test: environment ## lint, types, the fast tests, and the main journeys on real etcd (PYTEST_ARGS='-k name' chooses)
+test: environment ## the fast tests, and the main journeys on real etcd (PYTEST_ARGS='-k name' chooses)
 	@$(SUITE)
 
-test-integration: environment ## real etcd and storage servers, crashes, faults, the manual, and every release's formats
+test-integration: environment ## the slow tests: real etcd and storage servers, crashes, faults, the manual, and every release's formats
 	@$(SUITE)
 
 test-recovery: environment ## every written scenario of hosts, pods and repairs, with its interruptions

@@ -1,9 +1,8 @@
 """Run the checks and the tests, stage by stage: `make check`, `make lint`, `make pythons`, and the suites of `tools/suites.py`.
 
 The first stage that fails ends the run, and the last lines say which it was, what ran, and what could not. Arguments
-after `--` go to pytest. The stages of `make test`: its peers; ruff, mypy, import-linter, house rules; rustfmt, clippy and the
-crate's tests where cargo is; pytest. `make pythons` runs the fast tests on the other Pythons of this machine, one of them with the
-oldest dependencies that we promise to work with.
+after `--` go to pytest. `make pythons` runs the fast tests on the other Pythons of this machine, one of them with the oldest
+dependencies that we promise to work with.
 """
 
 from __future__ import annotations
@@ -14,9 +13,8 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
@@ -46,7 +44,7 @@ CORES = min(len(os.sched_getaffinity(0)), MOST_CORES)
 # fixture is made once. The short unit tests come last, so that all workers end together.
 WHOLE_FILES = (f"-n{3 * CORES}", "--dist=loadfile", "--no-loadscope-reorder")
 SCHEDULING = {
-    TEST: WHOLE_FILES,
+    TEST: (*WHOLE_FILES, f"-n{CORES + 1}"),  # these tests seldom wait
     INTEGRATION: WHOLE_FILES,
     RECOVERY: (f"-n{2 * CORES}", "--dist=worksteal"),  # one file would take longer than all others
     SOAK: (f"-n{2 * CORES}", "--dist=load", "--maxschedchunk=1"),  # in the order of the seed
@@ -57,6 +55,12 @@ SCHEDULING = {
     RELEASE: ("-s",),
 }
 """How pytest runs each suite."""
+RUST_LINTERS = {
+    "rustfmt": ("cargo-fmt", ["fmt", "--check"]),
+    "clippy": ("cargo-clippy", ["clippy", "--quiet", "--locked", "--all-targets", "--", "--deny=warnings"]),
+}
+RUST_TESTS = {"crate tests": ("cargo", ["test", "--quiet", "--locked", "--no-default-features"])}
+"""For each check of `native/`, the program that it needs, and the arguments of cargo."""
 
 Stage = tuple[str, Callable[[], int]]
 
@@ -69,6 +73,8 @@ def main(arguments: list[str]) -> int:
         return 2
     extra = arguments[arguments.index("--") + 1 :] if "--" in arguments else []
     notes: list[str] = []
+    if native.absent and command != "lint":
+        notes.append(f"everything ran in Python, without the Rust extension: {native.absent}")
     stages: list[Stage] = []
     if command == "check":
         try:
@@ -77,17 +83,16 @@ def main(arguments: list[str]) -> int:
             sys.stderr.write(f"{problem}: name a commit with BASE=, or run `make test`\n")
             return 2
     if command == "lint":
-        stages.append(together(lint_stages() + rust_stages(notes, with_tests=False)))
+        stages.append(together(lint_stages() + rust_stages(RUST_LINTERS, notes)))
     if command == "pythons":
         stages += other_python_stages(notes)
     if command in SUITES:
         stages += suite_stages(SUITES[command], extra, notes)
-    with compiling_tests() if command == TEST.name else nullcontext():
-        return run_stages(stages, notes)
+    return run_stages(stages, notes)
 
 
 def suite_stages(suite: Suite, extra: list[str], notes: list[str]) -> list[Stage]:
-    """Install the peers of `suite`, and run its tests. `make test` also runs the linters."""
+    """Install the peers of `suite`, and run its tests."""
 
     def install_peers() -> int:
         if (status := install.main(list(suite.peers or ()))) == 0:
@@ -97,9 +102,10 @@ def suite_stages(suite: Suite, extra: list[str], notes: list[str]) -> list[Stage
     stages: list[Stage] = [("peers", install_peers)]
     options = [f"--suite={suite.name}", *SCHEDULING[suite]]
     if suite is TEST:
-        stages.append(together(lint_stages() + rust_stages(notes, with_tests=True)))
         others = [each.command for each in SUITES.values() if each is not TEST]
-        notes.append(f"these suites did not run: {', '.join([*others, 'make pythons'])}")
+        notes.append(f"these did not run: {', '.join(['make lint', *others, 'make pythons'])}")
+    if suite is INTEGRATION:
+        stages += rust_stages(RUST_TESTS, notes)
     if suite is SOAK:
         options += soak_options(notes)
     return [*stages, ("pytest", partial(pytest, PYTHON, [], [*options, *extra]))]
@@ -119,17 +125,6 @@ def soak_options(notes: list[str]) -> list[str]:
 def together(stages: list[Stage]) -> Stage:
     """One stage that runs `stages` at the same time."""
     return " + ".join(name for name, _ in stages), partial(run_together, stages)
-
-
-@contextmanager
-def compiling_tests() -> Iterator[None]:
-    """Let pytest compile the tests while the linters run. Otherwise, each of its workers would compile them all."""
-    command = [PYTHON, "-m", "pytest", "--collect-only", f"--suite={TEST.name}", "-p", "no:cacheprovider"]
-    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-        try:
-            yield
-        finally:
-            process.kill()
 
 
 def run_together(stages: list[Stage]) -> int:
@@ -165,7 +160,7 @@ def check_stages(changed: list[str], extra: list[str], notes: list[str]) -> list
     """The linters, and the tests of the `changed` files."""
     stages = lint_stages()
     if any(path.startswith("native/") for path in changed):
-        stages += rust_stages(notes, with_tests=True)
+        stages += rust_stages(RUST_LINTERS | RUST_TESTS, notes)
     tests = unit_tests_of(ROOT, changed)
     notes.append(f"changed files: {len(changed)}; files with their unit tests: {len(tests)}; `make test` runs more")
     if tests:
@@ -185,16 +180,8 @@ def lint_stages() -> list[Stage]:
     ]
 
 
-def rust_stages(notes: list[str], *, with_tests: bool) -> list[Stage]:
+def rust_stages(wanted: dict[str, tuple[str, list[str]]], notes: list[str]) -> list[Stage]:
     """The checks of `native/`, as far as this machine has the programs; what it has not goes into `notes`."""
-    if native.absent:
-        notes.append(f"everything ran in Python, without the Rust extension: {native.absent}")
-    wanted = {
-        "rustfmt": ("cargo-fmt", ["fmt", "--check"]),
-        "clippy": ("cargo-clippy", ["clippy", "--quiet", "--locked", "--all-targets", "--", "--deny=warnings"]),
-    }
-    if with_tests:
-        wanted["crate tests"] = ("cargo", ["test", "--quiet", "--locked", "--no-default-features"])
     # Other people's crates are compiled once for all clones, as for the extension itself.
     environment = os.environ | {
         "CARGO_BUILD_BUILD_DIR": str(native_cache() / "cargo"),

@@ -32,7 +32,7 @@ class Suite:
 TEST = Suite(
     name="test",
     folders=("cli", "contract", "smoke", "unit"),
-    budget_minutes=8,
+    budget_minutes=3,
     peers=("newest", "age", "promtool"),
 )
 INTEGRATION = Suite(
@@ -40,7 +40,7 @@ INTEGRATION = Suite(
     folders=(
         "compat", "corrupt", "crash", "docs", "fault", "formats", "linearizability", "model", "parity", "storage",
     ),
-    budget_minutes=20,
+    budget_minutes=25,
 )  # fmt: skip
 RECOVERY = Suite(name="test-recovery", folders=("game_day", "recovery"), budget_minutes=75, limit_seconds=900)
 SOAK = Suite(name="soak", folders=("soak",), limit_seconds=900)
@@ -56,6 +56,7 @@ SUITES = {
 BY_FOLDER = {folder: suite for suite in SUITES.values() for folder in suite.folders}
 MAIN_SUITES = (TEST, INTEGRATION, RECOVERY)
 """They need neither root nor hours. pytest without `--suite` runs their tests."""
+SLOW = "pytest.mark.slow"
 EVERY_RELEASE = "formats"
 """The folder whose tests always run on every release of etcd."""
 
@@ -65,6 +66,8 @@ def suites_of(folder: str, markers: Set[str]) -> tuple[Suite, ...]:
     suite = BY_FOLDER[folder]
     if suite in MAIN_SUITES and ("soak" in markers or ("older_etcd" in markers and folder != EVERY_RELEASE)):
         return (SOAK,)
+    if suite is TEST and "slow" in markers:
+        return (INTEGRATION,)
     if suite in (RECOVERY, LABS) and "integration" in markers:
         return (suite, INTEGRATION)
     return (suite,)
@@ -72,5 +75,10 @@ def suites_of(folder: str, markers: Set[str]) -> tuple[Suite, ...]:
 
 def folders_to_search(suite: Suite) -> set[str]:
     """The folders that can have a test of `suite`."""
-    others = {SOAK: MAIN_SUITES, INTEGRATION: (RECOVERY, LABS)}.get(suite, ())
+    others = {SOAK: MAIN_SUITES, INTEGRATION: (TEST, RECOVERY, LABS)}.get(suite, ())
     return {folder for each in (suite, *others) for folder in each.folders}
+
+
+def may_have_tests(suite: Suite, folder: str, source: str) -> bool:
+    """Whether a file with this source can have a test of `suite`. Each worker would need seconds to import the others."""
+    return suite is not INTEGRATION or folder not in TEST.folders or SLOW in source

@@ -46,6 +46,7 @@ def host(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest
     return Host(tmp_path, capsys)
 
 
+@pytest.mark.slow
 def test_before_the_first_backup_status_says_so_and_its_command_makes_one(host: Host) -> None:
     with Etcd() as etcd:
         host.configure(etcd.endpoint)
@@ -57,6 +58,7 @@ def test_before_the_first_backup_status_says_so_and_its_command_makes_one(host: 
     assert json.loads(host.says("status", "-o", "json", "-q"))[0]["last_point"]
 
 
+@pytest.mark.slow
 def test_a_share_that_is_not_mounted_is_to_be_mounted_and_gets_no_new_repository(host: Host) -> None:
     alerts: list[object] = []
     with Etcd() as etcd, web_hook(alerts) as address:
@@ -134,6 +136,7 @@ def test_the_check_of_all_tests_finds_a_bad_suggestion(text: str, typed: str, fa
     assert fault in found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variables", "start"),
     [
@@ -150,6 +153,7 @@ def test_a_command_begins_with_sudo_if_the_typed_one_did(host: Host, variables: 
     assert f"run `{start} run --now --cluster shop --config" in host.says("status")
 
 
+@pytest.mark.slow
 def test_under_sudo_a_variable_becomes_an_option(host: Host, capsys: pytest.CaptureFixture[str]) -> None:
     with Etcd() as etcd:
         host.configure(etcd.endpoint)
@@ -158,6 +162,7 @@ def test_under_sudo_a_variable_becomes_an_option(host: Host, capsys: pytest.Capt
     assert f"`sudo backstay run --now --cluster shop {shlex.join(host.options)}`" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_the_commands_of_an_alert_work_in_another_directory(host: Host) -> None:
     got: list[dict[str, str]] = []
     host.environment["BACKSTAY_STATE_DIR"] = host.options[3]
@@ -170,6 +175,7 @@ def test_the_commands_of_an_alert_work_in_another_directory(host: Host) -> None:
     assert f"sudo backstay status --cluster etcd --config {host.directory}/backstay.toml" in text
 
 
+@pytest.mark.slow
 def test_the_set_up_and_status_say_if_nobody_would_be_told(host: Host, capsys: pytest.CaptureFixture[str]) -> None:
     with Etcd() as etcd:
         host.configure(etcd.endpoint)

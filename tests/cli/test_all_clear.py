@@ -23,6 +23,8 @@ from backstay.crypto.key_slots import identity_of
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 
+pytestmark = pytest.mark.slow
+
 NIGHTS = 6
 REPOSITORY, PLAIN = "far", "files"
 

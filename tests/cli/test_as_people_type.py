@@ -187,6 +187,7 @@ SLIPS = [
 ]
 
 
+@pytest.mark.slow
 def test_a_common_mistake_is_answered_with_its_cause(user: UserSession) -> None:
     for words, status, said in SLIPS:
         assert said in user.type(*words.split("|"), status=status)[1], words
@@ -220,6 +221,7 @@ def test_every_variable_of_backstay_is_known() -> None:
     assert not [name for name in used - of_tests_and_alerts if list(remarks({f"BACKSTAY_{name}": "x"}, errors.USAGE))]
 
 
+@pytest.mark.slow
 def test_a_passphrase_that_is_missing_is_named_and_docker_may_keep_its_quotes(user: UserSession) -> None:
     given = {"BACKSTAY_PASSPHRASE": "correct horse battery"}
     user.type("init", "./phrase", "--passphrase", "--recovery-kit", "kit-2.txt", **given)

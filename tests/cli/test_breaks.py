@@ -32,6 +32,7 @@ def break_history(cli: RepositoryCli, cluster: Cluster) -> None:
     assert cli.run("backup", cli.place, "--from", cluster.file(cli.directory / "broken.db")) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_upgraded", [False, True])
 def test_a_break_is_told_by_every_command_until_its_hold_is_removed(cli: RepositoryCli, is_upgraded: bool) -> None:
     good = cli.back_up(filled(20))["id"]

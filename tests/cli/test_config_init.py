@@ -42,6 +42,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Capture
     return Host(tmp_path, etcd, capsys)
 
 
+@pytest.mark.slow
 def test_the_generated_configuration_is_enough_to_save_and_restore(host: Host) -> None:
     made = host.run("config", "init", "--to", "backups", "--to", "far=elsewhere", "--tier", "critical")
     assert host.run("config", "check")["mistakes"] == []
@@ -55,6 +56,7 @@ def test_the_generated_configuration_is_enough_to_save_and_restore(host: Host) -
         assert "blue" in host.capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_init_and_status_say_what_a_restore_would_lack(host: Host, etcd: Etcd) -> None:
     installed = distribution_hosts.units()
     root = installed.write(host.directory / "host")
@@ -113,6 +115,7 @@ def test_nothing_that_exists_is_replaced(host: Host) -> None:
     assert not (host.directory / "backstay.toml").exists()
 
 
+@pytest.mark.slow
 def test_on_a_terminal_it_asks(host: Host) -> None:
     status, said = on_a_terminal(
         "config", "init", environment=host.environment, typed="backups\nshop\n\n\n", directory=host.directory
@@ -123,6 +126,7 @@ def test_on_a_terminal_it_asks(host: Host) -> None:
     assert written["tier"] == "production"
 
 
+@pytest.mark.slow
 def test_a_question_without_an_answer_changes_nothing_and_does_not_advise_yes(host: Host) -> None:
     _, said = on_a_terminal("config", "init", environment=host.environment, typed="\x04", directory=host.directory)
     assert "you did not answer its question" in said
@@ -148,6 +152,7 @@ def test_a_tab_knows_clusters_repositories_and_backups(host: Host) -> None:
     assert backup["id"] in offered("backstay restore near --at ")
 
 
+@pytest.mark.slow
 def test_an_added_repository_opens_with_the_key_that_has_left_the_host(host: Host) -> None:
     host.run("config", "init", "--to", "a")
     key = Path("operator.key").rename("elsewhere.key")
@@ -200,6 +205,7 @@ def test_a_repository_is_added_to_a_list_in_any_layout(key: str, value: str, new
     assert document["repositories"] == {"b": {"location": "/b"}}
 
 
+@pytest.mark.slow
 def test_status_begins_with_its_verdict_and_fits_one_screen(host: Host) -> None:
     def first_line(status: int) -> str:
         exit_status, screen = on_a_terminal("status", environment={**host.environment, "NO_COLOR": "1"})

@@ -35,6 +35,7 @@ def finished_page(opener: urllib.request.OpenerDirector, url: str) -> str:
             return str(page)
 
 
+@pytest.mark.slow
 def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None:
     cluster = Cluster()
     cluster.put(b"/settings/limit", b"25")
@@ -57,6 +58,7 @@ def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None
         assert process.stderr.read() == b""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_option", [True, False])
 def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(cli: RepositoryCli, is_option: bool) -> None:
     cli.found()
@@ -130,6 +132,7 @@ def endpoint() -> Iterator[str]:
         yield f"http://127.0.0.1:{own.getsockname()[1]}"
 
 
+@pytest.mark.slow
 def test_a_directory_of_configurations_gives_one_line_for_each_cluster(tmp_path: Path, endpoint: str) -> None:
     """The worst cluster comes first, on the first page and in the output of `status`."""
     from backstay.cli.commands.console.site import made_site

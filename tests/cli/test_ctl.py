@@ -179,6 +179,7 @@ def test_no_password_is_prompted_for_without_a_terminal(ctl: Ctl) -> None:
     assert ctl("user", "add", "someone") == (128, "", "Error: empty password\n")
 
 
+@pytest.mark.slow
 def test_the_checks_report_their_results_and_leave_no_keys(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(check, "_SECONDS", 0.5)
     monkeypatch.setitem(check._PERF, "s", check._Size(3, 40))

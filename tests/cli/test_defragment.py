@@ -19,6 +19,8 @@ from backstay.snapshot.opened import open_file
 from tests.support.etcd.etcd_process import EtcdCluster
 from tests.support.harness.peers import Peer
 
+pytestmark = pytest.mark.slow
+
 QUOTA = 12_000_000
 VALUE = b"x" * 1_000_000
 

@@ -20,6 +20,8 @@ from backstay.testing import Etcd
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.services.s3_stand_in import Refusal, S3StandIn
 
+pytestmark = pytest.mark.slow
+
 CANARY = "CANARY"
 SECRETS = {
     name: f"{CANARY}-{number}"

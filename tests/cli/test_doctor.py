@@ -22,6 +22,8 @@ from tests.support.incidents import doctor_units
 from tests.support.incidents.doctor_triggers import TRIGGERS
 from tests.support.samples import golden
 
+pytestmark = pytest.mark.slow
+
 MANIFEST = """
 apiVersion: v1
 kind: Pod

@@ -25,6 +25,7 @@ repositories = ["near"]
 """
 
 
+@pytest.mark.slow
 def test_a_backup_in_a_repository_proves_that_the_disk_was_emptied(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -123,6 +123,7 @@ def programs_of(command: str) -> Iterator[str]:
             yield os.path.basename(word)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_a_healthy_host_is_called_healthy(
     layout: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -130,6 +131,7 @@ def test_a_healthy_host_is_called_healthy(
     assert diagnosed(host_of(layout, store, tmp_path), monkeypatch).cause == "none"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("layout", "cause", "command"),
     [
@@ -216,6 +218,7 @@ def test_the_kubeadm_command_names_the_certificate_directory(
     assert said.startswith(f"sudo kubeadm certs renew all --cert-dir {host.path('/srv/pki')} ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", [each for each in LAYOUTS if each != "k3s-sqlite"])
 def test_without_a_quorum_the_others_come_first(
     layout: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -339,6 +342,7 @@ def test_a_copy_of_a_manifest_is_named_before_it_runs(
     assert (manifest.exists(), copy.exists(), discover(host.root).copies()) == (True, False, ())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("layout", "command"),
     [
@@ -359,6 +363,7 @@ def test_after_a_power_cut_the_members_own_files_are_preferred_to_the_backup(
     assert command.replace("DATA", str(host.data)) in said.next_command
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("told", ["configuration", "unit"])
 @pytest.mark.parametrize("layout", ["k3s-etcd", "rke2"])
 def test_a_joining_server_is_not_advised_to_bootstrap_a_cluster(

@@ -20,6 +20,8 @@ from tests.support.server.encrypted_store import CHANGED, MARKER, hearing_hangup
 from tests.support.services.kms_plugin import running_plugin
 from tools.tar_files import extract_all
 
+pytestmark = pytest.mark.slow
+
 GOLDEN = Path(__file__).parents[1] / "data" / "sealing"
 
 

@@ -20,6 +20,8 @@ from backstay.testing import Etcd
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.services.alert_servers import web_hook
 
+pytestmark = pytest.mark.slow
+
 NAMESPACE = "/registry/namespaces/webshop"
 SHOP = [NAMESPACE, *(f"/registry/configmaps/webshop/{number}" for number in range(19))]
 PAY = [f"/registry/secrets/pay/{number}" for number in range(6)]

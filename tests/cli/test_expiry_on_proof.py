@@ -31,6 +31,8 @@ from backstay.testing import Etcd
 from tests.support.backups.sample_repository import Cluster
 from tests.support.commands.repository_cli import RepositoryCli
 
+pytestmark = pytest.mark.slow
+
 NO_PROOF = "no later backup was compared with it"
 
 

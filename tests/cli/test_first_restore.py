@@ -11,6 +11,8 @@ from backstay.cli.app import run
 from tests.docs.shop_scenes import shop
 from tests.support.commands.repository_cli import forget_daily_keys
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_first_restore_names_each_mistake_and_the_command_after_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]

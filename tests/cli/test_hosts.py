@@ -26,6 +26,7 @@ def greeting(version: str = backstay.__version__, time: int = 0) -> str:
     return f"echo; echo '{json.dumps({'backstay': version, 'time': time})}'; cat >/dev/null"
 
 
+@pytest.mark.slow
 def test_a_name_with_shell_characters_or_a_dash_stays_a_name(laptop: Laptop, tmp_path: Path) -> None:
     names = ["-oProxyCommand=touch made", "a;touch made $(touch made)"]
     (tmp_path / names[0]).mkdir()
@@ -39,16 +40,19 @@ def test_a_name_with_shell_characters_or_a_dash_stays_a_name(laptop: Laptop, tmp
     assert not any(tmp_path.rglob("made"))
 
 
+@pytest.mark.slow
 def test_another_version_is_refused(laptop: Laptop) -> None:
     laptop.install("ssh", greeting("0.0.1"))
     assert "cp1 has backstay 0.0.1" in laptop.error("recover")["what"]
 
 
+@pytest.mark.slow
 def test_clocks_that_are_far_apart_are_refused(laptop: Laptop) -> None:
     laptop.install("ssh", f'case "$*" in *cp1*) {greeting()};; *) {greeting(time=7200)};; esac')
     assert "the clock of cp2 is" in laptop.error("recover")["what"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", [("recover", "--stand-by"), ("doctor", "--undo")])
 def test_an_option_for_one_host_is_refused(laptop: Laptop, words: tuple[str, str]) -> None:
     assert laptop.error(*words)["what"] == f"{words[1]} cannot be used with --hosts"
@@ -75,6 +79,7 @@ def test_the_golden_journal_opens() -> None:
     assert sorted(host.action for host in journal.plan.hosts) == ["bootstrap", "join", "join"]
 
 
+@pytest.mark.slow
 def test_a_refused_login_shows_what_the_host_has_printed(laptop: Laptop) -> None:
     laptop.install("ssh", "echo 'Please login as the user ubuntu rather than root.'; exit 142")
     assert "login as the user ubuntu" in laptop.error("recover")["why"]

@@ -13,6 +13,8 @@ from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 
+pytestmark = pytest.mark.slow
+
 CONFIGURATION = """
 state_dir = "{root}/state"
 

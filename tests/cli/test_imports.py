@@ -14,6 +14,8 @@ from backstay.testing import Etcd
 from tests.support.commands.subprocess_cli import backstay, environment
 from tests.support.samples.kubernetes_cases import ROOT
 
+pytestmark = pytest.mark.slow
+
 HEAVY = ("grpc", "rich", "cryptography", "nacl", "yaml", "google", "asyncio", "backstay.formats", "backstay.snapshot")
 EVERY_COMMAND = "click .cli .durable .errors .formats .moved .repository .resolve .runtime .snapshot .telemetry .text"
 CHECKSUMS = "google_crc32c ._native"

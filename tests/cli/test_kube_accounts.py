@@ -37,6 +37,8 @@ from tests.support.kubernetes.small_cluster import server as server
 from tests.support.kubernetes.small_objects import HOLDER, OTHER_ROOT, RBAC, claim, content, entry, volume, workload
 from tests.unit.kube.kubernetes_values import write_store
 
+pytestmark = pytest.mark.slow
+
 Capture = pytest.CaptureFixture[str]
 DONE = made("Job", "done", "batch/v1", status={"conditions": [{"type": "Complete", "status": "True"}]})
 NIGHTLY = made(

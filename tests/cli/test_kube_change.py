@@ -137,6 +137,7 @@ def test_terminating_objects_and_a_claim_on_its_old_disk_do_not_count_as_lost(
     assert (answer["changes"], answer["volumes"], answer["restored"]) == ([], [], 1)
 
 
+@pytest.mark.slow
 def test_export_writes_a_stream_and_reports_omitted_objects(before: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert kube("export", before, "-n", "production", "-o", "-") == 0
     said = capsys.readouterr()
@@ -166,6 +167,7 @@ def test_export_into_a_directory_appears_whole_or_not_at_all(
     assert "exists" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_export_says_how_large_objects_and_those_of_new_kinds_are_applied(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -209,6 +211,7 @@ def test_export_says_how_large_objects_and_those_of_new_kinds_are_applied(
     assert "apply" not in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_audit_ends_as_its_findings_say(before: Path, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert kube("audit", before) == 4
     assert "kube-secret-plain" in capsys.readouterr().out

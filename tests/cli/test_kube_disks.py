@@ -27,6 +27,8 @@ from tests.support.kubernetes.small_cluster import etcd as etcd
 from tests.support.kubernetes.small_cluster import server as server
 from tests.support.kubernetes.small_objects import HOLDER, OTHER_ROOT, RBAC, claim, content, entry, volume, workload
 
+pytestmark = pytest.mark.slow
+
 Capture = pytest.CaptureFixture[str]
 HELD = {**HOLDER, "uid": "old-PersistentVolumeClaim-data"}
 USER = workload("Deployment", {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]})

@@ -57,6 +57,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
     ])  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_no_control_character_reaches_a_terminal(
     command: str, store: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

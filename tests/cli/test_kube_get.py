@@ -44,6 +44,7 @@ def name_of(item: dict[str, Any]) -> tuple[str, str, str, str]:
     return item["kind"], metadata.get("namespace", ""), metadata["name"], metadata["resourceVersion"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", kubernetes_cases.NAMES)
 def test_get_as_json_is_what_the_api_server_returned_for_every_object(
     name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -65,6 +66,7 @@ def test_get_as_json_is_what_the_api_server_returned_for_every_object(
     assert seen == len(expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_tables_read_from_the_snapshot_are_kubectls(
     name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]

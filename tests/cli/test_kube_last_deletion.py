@@ -26,6 +26,8 @@ from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.kubernetes.small_api_server import small_api_server
 
+pytestmark = pytest.mark.slow
+
 
 class Unclear(Exception):
     """The command has asked for one of the states in `args`."""

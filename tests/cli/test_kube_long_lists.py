@@ -43,6 +43,7 @@ def test_a_list_that_is_spilled_is_the_list_that_is_held(path: str, tmp_path: Pa
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_a_table_of_many_rows_holds_few_of_them(tmp_path: Path) -> None:
     def rows(count: int) -> Any:
         return (({"metadata": {}}, ["n" * 50, f"{number:0100}", "last"]) for number in range(count))

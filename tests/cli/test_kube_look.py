@@ -15,6 +15,8 @@ from backstay.cli.app import run
 from tests.support.kubernetes.kubectl_output import cluster
 from tests.support.samples import kubernetes_cases
 
+pytestmark = pytest.mark.slow
+
 NOT_SEARCHED = "the values of Secrets were not searched; to search them, add --show-secrets\n"
 
 

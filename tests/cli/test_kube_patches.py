@@ -31,6 +31,8 @@ from tests.support.kubernetes.small_cluster import (
 from tests.support.kubernetes.small_cluster import etcd as etcd
 from tests.support.kubernetes.small_cluster import server as server
 
+pytestmark = pytest.mark.slow
+
 PATCHES = """
 - target: {kind: Deployment}
   patch: "[{op: replace, path: /spec/replicas, value: 0}]"

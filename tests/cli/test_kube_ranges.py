@@ -23,6 +23,8 @@ from tests.support.backups.past_cluster import DISASTER, past_cluster
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 from tests.support.kubernetes.small_api_server import small_api_server
 
+pytestmark = pytest.mark.slow
+
 
 class Desk:
     """Commands beside a running cluster that has lost everything."""

@@ -24,6 +24,8 @@ from tests.support.harness import peers
 from tests.support.kubernetes.small_api_server import SmallApiServer, small_api_server
 from tests.support.kubernetes.small_cluster import HIGH, ROOT, SHOP, Json, key_of, made, put_all
 
+pytestmark = pytest.mark.slow
+
 SETTINGS = made("ConfigMap", "settings", data={"v": "night"})
 TODAY = made("Secret", "made-today", data={"a": "Yg=="})
 PAY, LEDGER = made("Namespace", "pay"), made("ConfigMap", "ledger", namespace="pay")

@@ -53,6 +53,8 @@ from tests.support.kubernetes.small_cluster import server as server
 from tests.support.samples import golden
 from tests.unit.kube.kubernetes_values import write_store
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_deleted_namespace_is_restored_with_its_dependencies(
     server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]

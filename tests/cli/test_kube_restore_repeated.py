@@ -29,6 +29,8 @@ from tests.support.kubernetes.small_cluster import (
 from tests.support.kubernetes.small_cluster import etcd as etcd
 from tests.support.kubernetes.small_cluster import server as server
 
+pytestmark = pytest.mark.slow
+
 CASES = 12
 
 

@@ -82,6 +82,7 @@ def names(listed: Any) -> list[str]:
     return [item["metadata"]["name"] for item in listed["items"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["k1.30.14", "k1.37.2", "k1.37.2-upgraded"])
 def test_discovery_leads_to_every_object_of_a_real_cluster_in_its_listed_version(name: str, tmp_path: Path) -> None:
     case, found = kubernetes_cases.case(name, tmp_path), set()
@@ -259,6 +260,7 @@ def test_an_access_review_tells_what_is_allowed(
         assert api.request(REVIEW, method="POST", body=body).json["status"]["allowed"] is is_allowed
 
 
+@pytest.mark.slow
 def test_a_file_that_was_overwritten_is_no_longer_served(db: Path, tmp_path: Path) -> None:
     copy = tmp_path / "copy.db"
     copy.write_bytes(db.read_bytes())
@@ -276,6 +278,7 @@ def shell(db: Path, home: Path, *words: str, typed: str = "", **variables: str) 
     return subprocess.run(command, env=environment, input=typed, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("line", "status"), [("exit 0", 0), ("exit 7", 7), ("kill -9 $$", 137)])
 def test_the_status_is_the_commands_and_nothing_stays(db: Path, tmp_path: Path, line: str, status: int) -> None:
     ended = shell(db, tmp_path, "--", "sh", "-c", f'stat -c %a "$KUBECONFIG"; {line}')
@@ -283,11 +286,13 @@ def test_the_status_is_the_commands_and_nothing_stays(db: Path, tmp_path: Path, 
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_a_signal_reaches_the_command_which_can_still_use_the_api(db: Path, tmp_path: Path) -> None:
     line = """trap 'test -f "$KUBECONFIG" && exit 9' TERM; kill $PPID; while sleep 0.1; do :; done"""
     assert shell(db, tmp_path, "--", "sh", "-c", line).returncode == 9
 
 
+@pytest.mark.slow
 def test_nothing_stays_after_kill_9(db: Path, tmp_path: Path) -> None:
     assert shell(db, tmp_path, "--", "sh", "-c", "kill -9 $PPID").returncode == -signal.SIGKILL
     deadline = time.monotonic() + WAIT_SECONDS
@@ -296,6 +301,7 @@ def test_nothing_stays_after_kill_9(db: Path, tmp_path: Path) -> None:
         time.sleep(0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("program", "words"), [("bash", []), ("sh", []), ("false", []), ("sh", ["--", "bash"])])
 def test_a_startup_file_cannot_redirect_the_shell_and_the_prompt_shows_a_later_change(
     db: Path, tmp_path: Path, program: str, words: list[str]
@@ -331,6 +337,7 @@ def test_a_startup_file_cannot_redirect_the_shell_and_the_prompt_shows_a_later_c
     assert seen.startswith("kept |") and '"current-context": "k.db@' in seen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "cause"),
     [("-- no-such-program", "`no-such-program` was not found"), ("--write-kubeconfig {own}", "exists"),
@@ -344,6 +351,7 @@ def test_bad_input_changes_nothing(db: Path, tmp_path: Path, words: str, cause: 
     assert [(file.name, file.read_text()) for file in tmp_path.iterdir()] == [("config", "mine")]
 
 
+@pytest.mark.slow
 def test_the_context_of_a_repository_names_the_backup(db: Path, tmp_path: Path) -> None:
     repository, state = tmp_path / "repository", f"--state-dir={tmp_path / 'state'}"
     key = str(tmp_path / "operator.key")

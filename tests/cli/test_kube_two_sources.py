@@ -39,6 +39,7 @@ def changed(cli: RepositoryCli, *words: object) -> list[tuple[str, str]]:
     return [(each["change"], each["name"]) for each in (told["changes"] if isinstance(told, dict) else told)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at", [(), ("--at", "latest")])
 def test_cluster_and_point_are_the_repositorys(at: tuple[str, ...], cli: RepositoryCli) -> None:
     now = cli.directory / "now.db"

@@ -171,6 +171,7 @@ def by_released_function(workdir: Path, guard: Guard) -> None:
         list(source.keys(Selection()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("guard", GUARDS, ids=lambda guard: f"{guard.spoil.__name__}-{guard.code}")
 def test_every_entry_point_refuses_with_the_same_error(workdir: Path, guard: Guard) -> None:
     guard.spoil(workdir)

@@ -19,6 +19,8 @@ from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support.services.alert_servers import web_hook
 
+pytestmark = pytest.mark.slow
+
 BEGIN = datetime(2022, 6, 1, 2, tzinfo=UTC)
 
 

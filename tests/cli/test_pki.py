@@ -62,6 +62,7 @@ def test_show_names_what_is_wrong(tmp_path: Path, capsys: pytest.CaptureFixture[
     assert ours["server"]["days_left"] in (19, 20)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [EtcdProcess, BackstayServer], ids=["etcd", "backstay"])
 def test_a_server_accepts_clients_with_its_certificates(
     server: type[EtcdProcess], newest_peer: Peer, tmp_path: Path

@@ -12,6 +12,8 @@ import pytest
 
 from tests.support.commands.subprocess_cli import backstay, environment
 
+pytestmark = pytest.mark.slow
+
 
 def test_gnu_style_exit_of_an_unknown_command() -> None:
     done = backstay("explian")

@@ -24,6 +24,8 @@ from tests.support.hosts.kubelet import MEMBER_NAME, ControlPlane
 from tests.support.incidents.recoveries import break_log, fill, save
 from tests.support.samples import golden
 
+pytestmark = pytest.mark.slow
+
 UNIT = "/etc/systemd/system/etcd.service"
 
 

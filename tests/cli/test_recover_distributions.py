@@ -374,6 +374,7 @@ def test_the_data_of_this_host_gets_the_files_of_this_host(
     assert not any(map(removed.endswith, files))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["k3s", "rke2", "k0s", "openshift", "talos"])
 def test_the_restore_of_a_distribution_keeps_the_record_that_a_person_has_chosen_the_data(
     name: str, newest_peer: Peer, tmp_path: Path, snapshot: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch

@@ -17,6 +17,8 @@ from backstay.verdict.verdicts import Healthy
 from tests.docs.member_scenes import hosts_with_equal_data
 from tests.support.hosts.three_hosts import Hosts, recover, refused
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:

@@ -21,6 +21,8 @@ from tests.support.hosts.container_runtime import PAUSE, SOCKET, Runtime, servin
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.samples import golden
 
+pytestmark = pytest.mark.slow
+
 Plan: TypeAlias = Callable[..., tuple[int, str]]
 ROOMY = DiskSpace("/var", "ext4", 100 << 30, 50 << 30, 0, 0, False)
 

@@ -35,6 +35,8 @@ from tests.support.hosts.past_host import HOUR, LATE, ORDERS, Host, Past, host, 
 from tests.support.incidents.emptied_disk import authority_of, kubernetes_backup
 from tests.support.samples import golden
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["host", "past"]
 
 

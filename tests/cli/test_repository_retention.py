@@ -10,6 +10,8 @@ from tests.support.backups.retention_options import ALLOWED, HURRIED
 from tests.support.backups.sample_repository import small_history
 from tests.support.commands.repository_cli import RepositoryCli
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:

@@ -121,6 +121,7 @@ def test_without_a_proof_nothing_is_restored(
     assert not (tmp_path / "new").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("disaster", ["full disk", "kill -9"])
 def test_no_acknowledged_write_is_missing_after_the_database_is_destroyed(
     etcd_peer: Peer, start_etcd: StartEtcd, disaster: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -21,6 +21,8 @@ from tests.support.commands.repository_cli import forget_daily_keys
 from tests.support.etcd import fake_member
 from tests.support.etcd.fake_member import FakeMember
 
+pytestmark = pytest.mark.slow
+
 RECIPIENT = "age1mwp9q5q40wk7kczq4txyh9t4nkckc0vmzlt0p2ec87ml7uykcq6qtljyct"
 TEXT = """\
 state_dir = "{root}/state"

@@ -26,6 +26,8 @@ from backstay.errors import BackstayError, ExitStatus
 from backstay.testing import Certificates, Etcd
 from tests.support.server.serve_output import log_of, value_of
 
+pytestmark = pytest.mark.slow
+
 SECONDS = 60.0
 
 

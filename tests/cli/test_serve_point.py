@@ -38,6 +38,7 @@ def serving(cli: RepositoryCli, at: str, **more: str) -> Etcd:
     return Etcd(flags={**flags, **more})
 
 
+@pytest.mark.slow
 def test_a_point_is_served_and_a_kill_leaves_no_value_on_the_disk(cli: RepositoryCli, tmp_path: Path) -> None:
     with serving(cli, "latest") as etcd:
         assert value_of(etcd, b"a") == CANARY
@@ -54,6 +55,7 @@ def test_a_point_is_served_and_a_kill_leaves_no_value_on_the_disk(cli: Repositor
         assert left == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("at", "value"), [("first", b"one"), ("3", b"two")])
 def test_a_point_or_a_revision_between_is_chosen(cli: RepositoryCli, at: str, value: bytes) -> None:
     with serving(cli, at) as etcd:

@@ -230,6 +230,7 @@ def test_a_link_to_a_folder_is_followed_but_not_in_a_circle(cli: RepositoryCli, 
     assert results(cli, "verify", cron.folder) == (0, ["good"] * 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("zone", "hour", "warns"), [("PST8", "10", False), ("UTC", "02", True)])
 def test_a_local_time_in_a_name_is_read_as_such_or_pointed_out(cron: Cron, zone: str, hour: str, warns: bool) -> None:
     for day in (1, 2):

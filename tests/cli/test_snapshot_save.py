@@ -244,6 +244,7 @@ def test_a_disk_that_is_full_is_an_error(
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_in_the_middle_leaves_nothing(number: signal.Signals, member: FakeMember, tmp_path: Path) -> None:
     member.script = [Send(2), Stall()]

@@ -81,6 +81,7 @@ def hosts() -> Iterable[Facts]:
         yield facts(**DEAD, stored=DAMAGED, installation=replace(INSTALLATION, kind=kind))
 
 
+@pytest.mark.slow
 def test_every_next_command_of_doctor_works_as_printed(empty: Path) -> None:
     commands = set()
     for host in map(renamed, hosts()):

@@ -18,6 +18,8 @@ from backstay.testing import Etcd
 from tests.support.backups.sample_repository import Cluster
 from tests.support.commands.repository_cli import RepositoryCli
 
+pytestmark = pytest.mark.slow
+
 WORKLOADS = ("pods", "replicasets", "jobs", "controllerrevisions", "services/endpoints", "endpointslices")
 
 

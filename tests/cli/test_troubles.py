@@ -25,6 +25,8 @@ from tests.support.backups.troubled_host import (
 )
 from tests.support.harness.sampling import few
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def host(

@@ -6,6 +6,8 @@ import json
 import urllib.request
 from pathlib import Path
 
+import pytest
+
 import backstay
 from backstay.runtime import native
 from tests.support.commands.subprocess_cli import backstay as run
@@ -22,6 +24,7 @@ def test_the_extension_is_named_unless_it_is_absent_or_turned_off() -> None:
     assert "implementation: python (BACKSTAY_NATIVE=0 turns" in run("version", **{native.SWITCH: "0"}).stdout
 
 
+@pytest.mark.slow
 def test_a_server_says_the_same_in_its_log_and_metrics(implementation: str, newest_peer: Peer, tmp_path: Path) -> None:
     with BackstayServer(newest_peer, tmp_path / "data") as server:
         with urllib.request.urlopen(f"{server.endpoint}/metrics", timeout=30) as page:

@@ -116,6 +116,7 @@ def test_a_compaction_that_etcd_has_not_finished_leaves_no_gap(tmp_path: Path) -
     assert content(snapshot_with(records, tmp_path / "whole.db")) == (records, COMPACTED)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", [restore_directory, save, through_repository, salvage])
 @pytest.mark.parametrize("records", GAPS.values(), ids=GAPS)
 def test_a_writer_leaves_out_only_compacted_records(

@@ -17,6 +17,7 @@ def test_commands_find_no_configuration_and_no_etcd(tmp_path: Path, monkeypatch:
     monkeypatch.chdir(tmp_path)
     for line in WITH_DEFAULTS:
         assert run(line.split(), {}) != 0
+    assert run(["get", "a", "--endpoints", "127.0.0.1:2379"], {}) != 0
     child = subprocess.run([*BACKSTAY, "config", "check"], env={}, capture_output=True, text=True, check=False)
     assert "configuration-not-found" in child.stderr
 

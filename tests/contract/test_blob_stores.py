@@ -19,6 +19,8 @@ from backstay.testing import ContractBroken, check_blob_store
 from tests.support.services.memory_store import MemoryStore
 from tests.support.services.metered_store import MeteredStore
 
+pytestmark = pytest.mark.slow
+
 WRAPPERS: dict[str, Callable[[BlobStore], BlobStore]] = {
     "retrying": lambda inner: RetryingStore(inner, SystemClock(), random.Random(1)),
     "limited": lambda inner: LimitedStore(inner, upload=Rate(1e12, SystemClock()), download=Rate(1e12, SystemClock())),

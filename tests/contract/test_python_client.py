@@ -46,6 +46,7 @@ def test_a_learner_among_the_endpoints_is_passed_over(newest_peer: Peer, start_e
         assert etcd.get("color") == b"blue"
 
 
+@pytest.mark.slow
 def test_a_forwarder_that_closes_tls_connections_is_an_outage_that_may_pass(newest_peer: Peer, tmp_path: Path) -> None:
     authority, tls = trustme.CA(), Tls(tmp_path / "ca.crt", tmp_path / "server.crt", tmp_path / "server.key")
     issued = authority.issue_cert("127.0.0.1")
@@ -65,6 +66,7 @@ def test_a_forwarder_that_closes_tls_connections_is_an_outage_that_may_pass(newe
         assert etcd.get("color") == b"blue"
 
 
+@pytest.mark.slow
 def test_client_and_async_client_keep_their_contract_with_one_server(
     newest_peer: Peer, start_backstay: StartEtcd
 ) -> None:

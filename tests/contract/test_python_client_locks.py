@@ -166,6 +166,7 @@ def test_an_election_shows_each_leader_and_each_of_its_values(client: Etcd) -> N
     seen.close()
 
 
+@pytest.mark.slow
 def test_a_forked_child_leaves_the_connection_and_the_lock_of_its_parent_alone(server: EtcdProcess) -> None:
     text = """
         with etcd, etcd.lock("forked") as lock, etcd.watch("news") as changes:
@@ -178,6 +179,7 @@ def test_a_forked_child_leaves_the_connection_and_the_lock_of_its_parent_alone(s
     assert (done.stdout, done.stderr) == ("0 True from the child\n", "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "wait", ["next(etcd.watch('none'))", "next(etcd.raw.watch(b'none'))", "etcd.lease().__enter__().wait_lost()"]
 )

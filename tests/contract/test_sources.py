@@ -28,6 +28,8 @@ from tests.support.etcd.etcd_process import StartEtcd
 from tests.support.harness import peers
 from tests.support.samples import golden
 
+pytestmark = pytest.mark.slow
+
 ALL = Selection.parse("")
 
 

@@ -1,6 +1,6 @@
 """etcdctl of four releases, unchanged, says the same of `backstay serve` as of a real etcd 3.7.3: words and exit codes.
 
-The invocations are data (`etcdctl_script`); ids, times and sizes are taken out there. `make test` replays the newest
+The invocations are data (`etcdctl_script`); ids, times and sizes are taken out there. CI replays the newest
 etcdctl, and `make soak` the earlier ones.
 """
 
@@ -18,6 +18,7 @@ from tests.support.harness import peers
 from tests.support.server.etcdctl_comparison import RELEASES, compare
 
 
+@pytest.mark.slow
 def test_etcdctl_cannot_tell_backstay_from_etcd(tmp_path: Path) -> None:
     compare(peers.peer(RELEASES[-1]), STEPS, tmp_path, None)
 

@@ -5,7 +5,9 @@ Whoever runs the tests may be root on a host with real backups. `backstay.runtim
 
 from __future__ import annotations
 
+import errno
 import os
+import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator, Mapping
@@ -30,6 +32,8 @@ _OF_TESTS = (
     "BACKSTAY_MILVUS_ETCD",
 )
 _OF_USER = ("BACKSTAY_", "ETCD_", "ETCDCTL_", "ETCDUTL_", "KUBE", "XDG_", "SUDO_", "SSH_AUTH_SOCK", "JOURNAL_STREAM")
+_ETCD_PORTS = (2379, 2380, 2381)
+_THIS_MACHINE = ("127.0.0.1", "::1", "localhost")
 _NO_AWS_ACCOUNT = {
     "AWS_EC2_METADATA_DISABLED": "true",
     "AWS_CONFIG_FILE": os.devnull,
@@ -55,6 +59,7 @@ def sandboxes() -> Iterator[Path]:
     ):
         _enter(Path(directory), patch)
         _pass_on_to_children(patch)
+        _refuse_usual_ports(patch)
         yield Path(directory)
 
 
@@ -89,3 +94,26 @@ def _pass_on_to_children(patch: pytest.MonkeyPatch) -> None:
         start(*arguments, env=env, **options)
 
     patch.setattr(subprocess.Popen, "__init__", start_in_sandbox)
+
+
+def _refuse_usual_ports(patch: pytest.MonkeyPatch) -> None:
+    """Made-up hosts and sample data name etcd's usual addresses. Whoever answers there is not ours, except in a private network."""
+    network = Path("/proc/thread-self/ns/net")
+    of_machine = network.readlink()
+    real_connect = socket.socket.connect
+    real_connect_ex = socket.socket.connect_ex
+
+    def is_refused(address: Any) -> bool:
+        is_usual = isinstance(address, tuple) and address[0] in _THIS_MACHINE and address[1] in _ETCD_PORTS
+        return is_usual and network.readlink() == of_machine
+
+    def connect(client: socket.socket, address: Any) -> None:
+        if is_refused(address):
+            raise ConnectionRefusedError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
+        real_connect(client, address)
+
+    def connect_ex(client: socket.socket, address: Any) -> int:
+        return errno.ECONNREFUSED if is_refused(address) else real_connect_ex(client, address)
+
+    patch.setattr(socket.socket, "connect", connect)
+    patch.setattr(socket.socket, "connect_ex", connect_ex)

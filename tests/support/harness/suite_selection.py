@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from tests.support.harness import peers
-from tools.suites import BY_FOLDER, MAIN_SUITES, SOAK, SUITES, Suite, folders_to_search, suites_of
+from tools.suites import BY_FOLDER, MAIN_SUITES, SLOW, SOAK, SUITES, Suite, folders_to_search, may_have_tests, suites_of
 
 OWN_SUITE = pytest.StashKey[Suite]()
 DEADLINE = pytest.StashKey[float]()
@@ -63,10 +63,15 @@ def folder_of(path: Path, config: pytest.Config) -> str:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not even import the folders of other suites."""
+    """Do not even import the folders and files of other suites."""
     suite, folder = selected_suite(config), folder_of(collection_path, config)
-    is_foreign = suite is not None and folder in BY_FOLDER and folder not in folders_to_search(suite)
-    return True if is_foreign and collection_path.parent.name == "tests" else None
+    if suite is None or folder not in BY_FOLDER:
+        return None
+    if collection_path.parent.name == "tests" and folder not in folders_to_search(suite):
+        return True
+    if collection_path.match("test_*.py") and not may_have_tests(suite, folder, collection_path.read_text("utf-8")):
+        return True
+    return None
 
 
 @pytest.hookimpl(trylast=True)
@@ -105,6 +110,8 @@ def _suites_of(item: pytest.Item) -> tuple[Suite, ...]:
     folder = folder_of(item.path, item.config)
     if folder not in BY_FOLDER:
         raise pytest.UsageError(f"{item.nodeid} is in no suite: add its folder to tools/suites.py")
+    if item.get_closest_marker("slow") and SLOW not in item.path.read_text("utf-8"):
+        raise pytest.UsageError(f"{item.nodeid} is in no suite: write {SLOW} in its own file")
     return suites_of(folder, {marker.name for marker in item.iter_markers()})
 
 

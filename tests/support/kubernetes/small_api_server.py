@@ -11,7 +11,7 @@ import http.server
 import json
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -53,6 +53,10 @@ def small_api_server(endpoint: str, kubeconfig: Path) -> Iterator[SmallApiServer
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
             disable_nagle_algorithm = True
+
+            def handle(self) -> None:
+                with suppress(ConnectionError):  # tests kill the client while it waits for an answer
+                    super().handle()
 
             def do_GET(self) -> None:
                 content = self.rfile.read(int(self.headers.get("Content-Length") or 0))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.verify import Level, judge
@@ -21,6 +23,7 @@ def busy(scale: float = SCALE) -> tuple[BusyStore, BusyCluster]:
     return store, cluster
 
 
+@pytest.mark.slow
 def test_the_same_seed_writes_the_same(tmp_path: Path) -> None:
     files = []
     for name in ("first", "second"):
@@ -39,6 +42,7 @@ def test_its_size_is_that_of_the_scale() -> None:
     assert abs(store.revision - before - FULL_WRITES * SCALE) < FULL_WRITES * SCALE / 20
 
 
+@pytest.mark.slow
 def test_a_snapshot_of_it_is_sound(tmp_path: Path) -> None:
     store, cluster = busy()
     for _ in range(3):

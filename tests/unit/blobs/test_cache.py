@@ -31,6 +31,7 @@ def read(store: CachingStore, name: str, offset: int, length: int | None) -> byt
     return b"".join(store.get(name, offset=offset, length=length))
 
 
+@pytest.mark.slow
 def test_it_is_a_blob_store(tmp_path: Path) -> None:
     check_blob_store(lambda: CachingStore(MemoryStore(), tmp_path, ("runs/",)))
 

@@ -119,7 +119,9 @@ def test_each_scheme_has_its_driver(tmp_path: Path) -> None:
     store.close()
 
 
-def test_a_unit_of_systemd_finds_the_known_hosts_of_its_account() -> None:
+@pytest.mark.usefixtures("without_sandbox")
+def test_a_unit_of_systemd_finds_the_known_hosts_of_its_account(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("HOME")
     store = open_store("sftp://host/backups", {"BACKSTAY_SFTP_PASSWORD": "sesame"})  # neither HOME nor USER
     assert isinstance(store, SftpStore)
     account = pwd.getpwuid(os.geteuid())

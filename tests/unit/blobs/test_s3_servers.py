@@ -81,6 +81,7 @@ def test_fips_and_dual_stack_give_the_addresses_that_botocore_has(
     assert AwsCredentials(KEYS | variables, SteppingClock(), region=region).address_at_aws(service) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variable", "text"),
     [
@@ -243,6 +244,7 @@ def test_objects_of_other_programs_hide_no_backup() -> None:
         assert [blob.name for blob in store.list()] == ["points/one"]
 
 
+@pytest.mark.slow
 def test_the_role_of_a_pod_or_machine_opens_a_bucket_and_asks_for_its_locks(tmp_path: Path) -> None:
     token = tmp_path / "token"
     token.write_text("of-the-pod\n")
@@ -267,6 +269,7 @@ def test_the_role_of_a_pod_or_machine_opens_a_bucket_and_asks_for_its_locks(tmp_
     assert {headers["x-amz-security-token"] for _, _, headers in server.asked} == {"session"}
 
 
+@pytest.mark.slow
 def test_temporary_credentials_are_used_until_they_expire_if_renewal_fails() -> None:
     clock = SteppingClock(dates.datetime.now(dates.UTC) + dates.timedelta(hours=1))
     lent = {"AccessKeyId": "ROLE", "SecretAccessKey": "lent", "Token": "session"}
@@ -283,6 +286,7 @@ def test_temporary_credentials_are_used_until_they_expire_if_renewal_fails() -> 
             credentials.current()
 
 
+@pytest.mark.slow
 def test_without_a_key_and_without_a_role_the_error_says_so() -> None:
     with S3StandIn(always(404)) as agent, S3StandIn() as server:
         environment = machine_at(agent)
@@ -290,6 +294,7 @@ def test_without_a_key_and_without_a_role_the_error_says_so() -> None:
     assert (error.kind, "no role" in error.why) == (errors.STORAGE_DENIED, True), error
 
 
+@pytest.mark.slow
 def test_a_key_that_was_saved_by_aws_configure_is_found_and_a_mistake_in_its_file_is_named(tmp_path: Path) -> None:
     file = tmp_path / ".aws" / "credentials"
     file.parent.mkdir()
@@ -311,6 +316,7 @@ def test_a_key_that_was_saved_by_aws_configure_is_found_and_a_mistake_in_its_fil
             assert credentials.current().credentials.secret == "sesame"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "action"),
     [

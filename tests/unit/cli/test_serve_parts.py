@@ -58,6 +58,7 @@ def test_flags_are_written_as_gos_are(arguments: list[str], expected: dict[str, 
     assert parsed(*arguments) == expected
 
 
+@pytest.mark.slow
 def test_every_flag_of_the_table_can_be_given() -> None:
     for name in (*FLAGS, *RENAMED):
         assert name in parsed(f"--{name}=true"), name

@@ -44,6 +44,7 @@ def on_a_terminal(*arguments: object) -> str:
     return said.decode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "form",
     ["json", "yaml", "jsonpath={.data.k}", "custom-columns=K:.data.k", "raw"],

@@ -42,6 +42,7 @@ def contents(directory: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("algorithm", list(Algorithm))
 def test_certificates_verify_against_their_authority(algorithm: Algorithm, tmp_path: Path) -> None:
     pki = tmp_path / "new" / "pki"
@@ -84,6 +85,7 @@ def test_no_certificate_outlives_its_authority(tmp_path: Path) -> None:
     assert load(PEER.certificate_in(tmp_path)).not_valid_after_utc == NOW + timedelta(days=100)
 
 
+@pytest.mark.slow
 def test_an_interrupted_run_is_finished_by_the_next(tmp_path: Path) -> None:
     steps = 1
     while True:

@@ -173,7 +173,7 @@ VALUES = [
         (line("location"), '"s3:///etcd"', "write the bucket"),
         (line("location"), '"sftp://u:secret@h/d"', "docs/reference"),
         (line("location"), '"backups"', '"/srv/backups"'),
-        (line("location"), '"$HOME/backups"', f'"{Path.home()}/backups"'),
+        (line("location"), '"$HOME/backups"', '"/mine/backups"'),
         (line("location"), '"ssh://backup@nas/srv/etcd"', "sftp://backup@nas/srv/etcd"),
         (line("location"), '"file://backups"', "docs/reference"),
         (line("location"), '"/srv/plain/"', "another location", 5),
@@ -280,7 +280,8 @@ def test_there_are_more_than_a_hundred_different_mistakes() -> None:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: re.sub(r"\W+", "-", case.new[:60]))
-def test_every_mistake_is_refused_with_file_line_and_suggestion(case: Case) -> None:
+def test_every_mistake_is_refused_with_file_line_and_suggestion(case: Case, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", "/mine")
     text, (number,) = spoilt(case)
     why = refused(read(text.encode()))
     assert len(why.splitlines()) == 1, why

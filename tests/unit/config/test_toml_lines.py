@@ -80,6 +80,7 @@ NAMES = st.from_regex(r"[A-Za-z0-9_-]{1,6}", fullmatch=True)
 DOCUMENTS = st.dictionaries(NAMES, st.dictionaries(NAMES, VALUES, max_size=4), max_size=4)
 
 
+@pytest.mark.slow
 @given(DOCUMENTS)
 def test_every_key_is_found_where_it_was_written(document: dict[str, dict[str, str]]) -> None:
     written: list[str] = []

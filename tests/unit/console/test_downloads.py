@@ -23,6 +23,7 @@ def console(tmp_path: Path) -> Iterator[ConsoleClient]:
         yield found
 
 
+@pytest.mark.slow
 def test_a_slow_download_is_data_whatever_its_name(console: ConsoleClient, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "PATIENCE_SECONDS", 0)
     connection = http.client.HTTPConnection("127.0.0.1", console.port)

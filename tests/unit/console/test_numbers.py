@@ -70,6 +70,7 @@ def numbers_on(body: str) -> list[tuple[str, int]]:
     return list(dict.fromkeys((html.unescape(target), int(number.replace(",", ""))) for target, number in found))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES)
 def test_a_number_is_the_length_of_its_list(page: str, console: ConsoleClient, sample: Sample) -> None:
     numbers = numbers_on(body_of(console, page))
@@ -78,6 +79,7 @@ def test_a_number_is_the_length_of_its_list(page: str, console: ConsoleClient, s
         assert rows_behind(console, target) == number, target
 
 
+@pytest.mark.slow
 def test_a_folder_of_deleted_keys_has_a_size_but_no_list(console: ConsoleClient) -> None:
     body = body_of(console, "/plain/size")
     assert '<td>/old/</td><td class="num">0</td>' in body
@@ -91,6 +93,7 @@ def test_a_net_difference_is_no_link(console: ConsoleClient) -> None:
     assert "The number of keys fell by" in text_of(body) and not numbers_on(body)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", [page for page in PAGES if "changes" in page])
 def test_the_printed_command_has_the_same_numbers(
     page: str, console: ConsoleClient, capsys: pytest.CaptureFixture[str]

@@ -23,6 +23,8 @@ from tests.support.commands.command_parser import backstay_lines, parse
 from tests.support.console.console_pages import text_of, values_of_secrets
 from tests.support.console.console_server import ConsoleClient, served, site_of
 
+pytestmark = pytest.mark.slow
+
 BACKUPS = 7
 
 

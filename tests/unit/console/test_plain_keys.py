@@ -51,6 +51,7 @@ def test_one_key_is_restored_by_its_name(console: ConsoleClient) -> None:
     assert "/payments/limits --overwrite=/payments/limits --revision 10" in older
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("wanted", "said"),
     [

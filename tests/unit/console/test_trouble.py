@@ -52,6 +52,7 @@ def site_in(directory: Path, source: str = "") -> Site:
     return made_site(source, Sources(resolve({}, {}), access, cache=NO_CACHE), Settings(), Reporting(quiet=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("minutes", "is_told"), [(1, True), (4, False)])
 def test_a_failed_attempt_is_shown_until_a_backup_follows_it(directory: Path, minutes: int, is_told: bool) -> None:
     time = datetime.now(UTC) - timedelta(minutes=minutes)

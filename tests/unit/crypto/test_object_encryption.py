@@ -62,6 +62,7 @@ def test_an_invalid_object_is_distinguished_from_a_newer_format() -> None:
         assert raised.value.kind is kind, data[:10]
 
 
+@pytest.mark.slow
 def test_a_frame_and_a_salt_have_their_sizes() -> None:
     writer = SealWriter(ObjectClass.BASE, REPOSITORY, None, SALT)
     assert len(writer.frame(bytes(LARGEST_FRAME - TAG_SIZE))) == LENGTH_SIZE + LARGEST_FRAME

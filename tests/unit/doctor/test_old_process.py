@@ -35,6 +35,7 @@ def failed_start(*, port: int = 2380, process_age: int | None = 900, failure_age
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.CONTAINER])
 @given(port=PORTS, failure_age=st.integers(0, 600), uptime=st.integers(61, 10**7))
 def test_a_process_that_blocks_later_starts_is_named(

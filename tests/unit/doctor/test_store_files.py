@@ -37,6 +37,7 @@ def test_the_files_of_a_killed_etcd_are_valid(name: str, tmp_path: Path) -> None
     assert errors_of(golden.unpack(name, tmp_path / "data")) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [each for each in golden.DAMAGED_DIRS if each != REFUSED_FOR_ITS_AGE])
 def test_an_error_is_reported_if_no_release_starts_and_none_if_all_do(name: str, tmp_path: Path) -> None:
     answers = [each["starts"] for each in golden.expectation(name)["servers"].values()]

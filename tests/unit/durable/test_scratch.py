@@ -11,6 +11,7 @@ import pytest
 from backstay.durable import scratch_place
 
 
+@pytest.mark.usefixtures("without_sandbox")
 def test_large_files_go_to_the_specified_directory_or_else_to_a_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     assert scratch_place({"TMPDIR": "/scratch"}) == Path("/scratch")
     monkeypatch.setattr(tempfile, "gettempdir", lambda: "/tmp")

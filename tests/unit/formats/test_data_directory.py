@@ -66,6 +66,7 @@ def test_nothing_is_odd_about_directories_that_servers_start_on(name: str, tmp_p
         assert (Path(path).name, size) in [each[:2] for each in listed]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", golden.DAMAGED_DIRS)
 def test_a_missing_log_or_database_is_found(name: str, tmp_path: Path) -> None:
     contents = check_directory(listings(golden.unpack(name, tmp_path / "data")))
@@ -193,6 +194,7 @@ def test_a_million_odd_names_give_one_short_finding() -> None:
 NAMES = st.lists(st.builds(ListedName, st.text(max_size=45), st.integers(0), st.integers(0, 0o7777)), max_size=4)
 
 
+@pytest.mark.slow
 @given(st.builds(Listings, NAMES, NAMES | st.none(), NAMES | st.none(), NAMES | st.none(), st.integers(0, 0o7777)))
 def test_any_listing_gives_findings_and_no_crash(found: Listings) -> None:
     assert check_directory(found).findings

@@ -99,6 +99,7 @@ def test_files_come_back_as_they_were(snapshot: RaftSnapshot) -> None:
     assert raft_snapshot.decode_file(raft_snapshot.encode_file(snapshot)) == snapshot
 
 
+@pytest.mark.slow
 @given(STORES)
 def test_stores_come_back_as_they_were(store: V2Store) -> None:
     assert raft_snapshot.decode_v2_store(raft_snapshot.encode_v2_store(store)) == store
@@ -118,6 +119,7 @@ def test_members_that_left_are_kept() -> None:
     }
 
 
+@pytest.mark.slow
 def test_every_changed_bit_of_a_file_is_reported() -> None:
     content = raft_snapshot.encode_file(SOUND)
     name = str(RaftSnapshotName(1, 1))

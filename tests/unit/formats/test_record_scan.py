@@ -115,6 +115,7 @@ def test_the_damage_that_structure_checks_do_not_see(name: str, codes: set[str])
         assert survey_database(golden.damaged(name)).findings == []
 
 
+@pytest.mark.slow
 @settings(max_examples=80)
 @given(st.data())
 def test_any_history_of_a_server_is_sound_before_and_after_compaction(data: st.DataObject) -> None:
@@ -147,6 +148,7 @@ def test_kept_saves_hash_kv_its_first_pass(data: st.DataObject) -> None:
     assert feed_hash(pages, Revision(last), compact, survey.kept) == hash_kv(pages, Revision(last), compact)
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(st.integers(0, 2**32), st.integers(1, 12), st.sampled_from([-1, 1, 160, 1 << 40]))
 def test_mutated_records_never_crash_the_survey_or_the_hash(seed: int, changes: int, compact: int) -> None:

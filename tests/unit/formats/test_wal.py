@@ -97,6 +97,7 @@ def test_a_new_log_reads_as_it_was_written() -> None:
     assert log.last_index == 1
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.one_of(
@@ -464,6 +465,7 @@ def test_every_damaged_directory_is_expected_here() -> None:
     assert sorted(f"damaged-dirs/{name}" for name in EXPECTED_OF_DAMAGED) == sorted(golden.DAMAGED_DIRS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXPECTED_OF_DAMAGED)
 def test_the_log_of_a_damaged_directory_is_judged_as_etcd_does(name: str, tmp_path: Path) -> None:
     said = golden.expectation(f"damaged-dirs/{name}")

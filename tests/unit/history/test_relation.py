@@ -67,6 +67,7 @@ def without(cluster: Cluster, count: int) -> Cluster:
     return later
 
 
+@pytest.mark.slow
 def test_a_later_state_is_ahead_however_either_side_is_compacted(take: Take, sample: Sample) -> None:
     for seed in sample(range(4000), 40):
         source = random.Random(seed)

@@ -35,7 +35,14 @@ class Etcd:
 
 
 @pytest.fixture
-def etcd(tmp_path: Path) -> Iterator[Etcd]:
+def etcd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Etcd]:
+    """This process plays etcd. The databases that earlier tests have left open are not part of that role."""
+    open_files = LocalHost.open_files
+
+    def of_this_test(host: LocalHost, pid: int) -> dict[Path, str]:
+        return {link: name for link, name in open_files(host, pid).items() if name.startswith(str(tmp_path))}
+
+    monkeypatch.setattr(LocalHost, "open_files", of_this_test)
     with ExitStack() as files:
         yield Etcd(tmp_path / "data", files)
 

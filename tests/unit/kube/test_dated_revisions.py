@@ -5,11 +5,15 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import pytest
+
 from backstay.kube.objects import open_objects
 from backstay.kube.objects.revision_times import moments_around, revision_at
 from backstay.sources import open_direct
 from backstay.text.values import Revision
 from tests.support.backups.past_cluster import snapshot
+
+pytestmark = pytest.mark.slow
 
 BETWEEN_LEASES = timedelta(seconds=10)
 

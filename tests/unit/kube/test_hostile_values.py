@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -57,6 +58,7 @@ def test_any_bytes_give_an_object(key: bytes, value: bytes, start: bytes) -> Non
     read(key, start + value)
 
 
+@pytest.mark.slow
 @QUICK
 @given(st.sampled_from(GOLDEN), st.lists(st.tuples(st.floats(0, 1), st.integers(0, 255)), max_size=4), st.floats(0, 1))
 def test_damaged_objects_of_every_type_give_an_object(name: str, changes: list[tuple[float, int]], cut: float) -> None:
@@ -67,6 +69,7 @@ def test_damaged_objects_of_every_type_give_an_object(name: str, changes: list[t
         read(b"/registry/pods/default/web", damaged)
 
 
+@pytest.mark.slow
 @QUICK
 @given(
     st.sampled_from([b"v1", b"apps/v1", b"apiextensions.k8s.io/v1beta1"]),
@@ -83,6 +86,7 @@ def test_messages_of_the_wrong_shape_give_an_object(api_version: bytes, kind: st
     read(b"/registry/pods/a/b", envelope(api_version.decode(), kind, message))
 
 
+@pytest.mark.slow
 @QUICK
 @given(
     st.recursive(
@@ -117,6 +121,7 @@ def test_deep_nesting_ends() -> None:
     assert found.problem is not None
 
 
+@pytest.mark.slow
 def test_a_small_value_cannot_become_a_large_object() -> None:
     """Empty messages of two bytes print a hundred times as much: they are counted."""
     value = envelope("v1", "PodList", bytes_field(2, b"") * 700_000)
@@ -132,6 +137,7 @@ def test_an_object_of_a_megabyte_and_a_half_is_shown_whole() -> None:
     assert found.problem is None and found.json is not None and len(found.json["data"]) == 1600
 
 
+@pytest.mark.slow
 def test_a_list_of_a_million_numbers_is_linear() -> None:
     groups = bytes_field(14, int_field(4, 1000) * 500_000)  # securityContext.supplementalGroups, one tag each
     found = read(KEYS[0], pod(spec=groups))
@@ -141,6 +147,7 @@ def test_a_list_of_a_million_numbers_is_linear() -> None:
     assert found.json is not None and len(found.json["spec"]["podCIDRs"]) == 100_000
 
 
+@pytest.mark.slow
 def test_every_message_of_the_table_may_be_claimed_as_a_kind() -> None:
     for name in shipped_table().names():
         package, _, kind = name.rpartition(".")

@@ -81,6 +81,7 @@ def test_every_table_is_drawn_of_an_object_without_anything() -> None:
         assert drawn.count("\n") == 2
 
 
+@pytest.mark.slow
 def test_yaml_and_json_of_anything_are_read_back_the_same() -> None:
     import yaml
 

@@ -20,6 +20,7 @@ def tier_of(schedule: str, kept: str = "keep_daily = 7") -> Tier:
     return read(text.encode()).require("backstay.toml").tiers["own"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("schedule", "kept", "days"),
     [

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -29,6 +30,7 @@ FILES = st.lists(
 RETENTIONS = st.builds(lambda days, last: Retention(days * DAY, last), st.integers(0, 60), st.integers(1, 5))
 
 
+@pytest.mark.slow
 @given(FILES, RETENTIONS)
 def test_the_newest_good_one_is_never_removed_by_time_or_by_revision(
     files: list[BackupFile], retention: Retention

@@ -86,6 +86,7 @@ def test_deleted_backups_match_no_rule_and_kept_backups_have_a_valid_reason(ages
     assert not {each.id for each in decision.points if decision.times[each.id] > NOW} & ids(decision.drop)
 
 
+@pytest.mark.slow
 @given(POINTS, POLICIES)
 def test_the_newest_and_the_best_verified_point_of_every_cluster_stay(points: list[Point], policy: Policy) -> None:
     decision = decide(points, NOW, policy)
@@ -99,6 +100,7 @@ def test_the_newest_and_the_best_verified_point_of_every_cluster_stay(points: li
             assert max(each.verified for each in kept) == max(each.verified for each in past)
 
 
+@pytest.mark.slow
 @given(POINTS, POLICIES)
 def test_a_missing_copy_is_a_reason_only_where_there_is_no_other(points: list[Point], policy: Policy) -> None:
     """It keeps the history too, which would never go from a repository that is not copied."""
@@ -107,6 +109,7 @@ def test_a_missing_copy_is_a_reason_only_where_there_is_no_other(points: list[Po
         assert bound.reasons[each.id] == (free.reasons[each.id] or (reasons.NOT_COPIED,))
 
 
+@pytest.mark.slow
 @given(POINTS, POLICIES, st.data())
 def test_holds_pins_and_missing_copies_beat_everything(
     points: list[Point], policy: Policy, data: st.DataObject
@@ -127,6 +130,7 @@ def test_where_backups_stop_nothing_more_expires(points: list[Point], policy: Po
     assert ids(today.drop) == ids(later.drop)
 
 
+@pytest.mark.slow
 @given(POINTS, POLICIES)
 def test_a_second_time_nothing_more_goes(points: list[Point], policy: Policy) -> None:
     first = decide(points, NOW, policy)
@@ -134,6 +138,7 @@ def test_a_second_time_nothing_more_goes(points: list[Point], policy: Policy) ->
     assert again.drop == ()
 
 
+@pytest.mark.slow
 @given(POINTS, POLICIES)
 def test_retention_is_independent_for_each_cluster(points: list[Point], policy: Policy) -> None:
     alone = decide([each for each in points if each.cluster == "two"], NOW, policy)

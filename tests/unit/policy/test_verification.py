@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -35,11 +36,13 @@ def live(days: int, added_a_day: list[int], pauses: set[int]) -> timedelta:
     return longest
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 40), min_size=1, max_size=30))
 def test_no_point_waits_longer_than_promised_while_points_are_added(added: list[int]) -> None:
     assert live(75, added, set()) < WITHIN
 
 
+@pytest.mark.slow
 @given(st.sets(st.integers(20, 60), max_size=12))
 def test_a_pause_is_caught_up_with(pauses: set[int]) -> None:
     assert live(120, [8], pauses) < WITHIN + timedelta(days=1)

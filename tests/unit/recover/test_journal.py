@@ -67,6 +67,7 @@ def test_another_process_can_read_the_journal(plan: RecoverPlan, written: Recove
     assert found.seconds() == {"stop": 1.5}
 
 
+@pytest.mark.slow
 def test_a_line_that_was_being_written_never_happened(plan: RecoverPlan, written: RecoveryJournal) -> None:
     written.add("began", step="stop")
     whole = written.path.read_bytes()

@@ -94,6 +94,7 @@ def failing(act: Act, *, acts_first: bool) -> Act:
     return fail
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("acts_first", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize("step", STEPS)
 @pytest.mark.usefixtures("answering")
@@ -136,6 +137,7 @@ def test_a_rollback_before_the_exchange_stops_no_process(node: ControlPlane, tmp
     assert files(node.root) == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [errors.COMPONENT_STUCK, errors.MANIFEST_LOST, errors.HOST_REFUSED], ids=str)
 @pytest.mark.usefixtures("answering")
 def test_a_rollback_that_fails_goes_on_as_a_rollback(
@@ -167,6 +169,7 @@ def test_an_api_server_is_asked_where_it_listens(node: ControlPlane, tmp_path: P
     assert (plan.api_server_address, plan.api_server_port) == ("10.0.0.1", 7443)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("answering")
 def test_a_copy_that_a_recovery_has_moved_aside_stays_there_when_the_host_has_stood_by(
     node: ControlPlane, tmp_path: Path
@@ -218,6 +221,7 @@ def mounted_inside(node: ControlPlane) -> LocalHost:
     return LocalHost(node.root, proc_directory=proc)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("prepare", "kind", "word"),
     [
@@ -292,6 +296,7 @@ def test_a_unit_that_systemd_does_not_report_prevents_the_recovery(tmp_path: Pat
     assert refused.value.kind is errors.START_PREVENTED and "etcd.service" in refused.value.why
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("answering")
 def test_a_rollback_of_an_old_recovery_needs_the_name(
     node: ControlPlane, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -78,6 +78,7 @@ def test_a_process_that_stays_is_named_and_nothing_is_exchanged(node: ControlPla
     assert len(list(node.manifests.iterdir())) == 4
 
 
+@pytest.mark.slow
 def test_a_container_that_the_kubelet_leaves_is_stopped_through_the_runtime(node: ControlPlane, tmp_path: Path) -> None:
     containers, clock = Containers(), RunningClock()
     host = LocalHost(node.root, containers=containers)

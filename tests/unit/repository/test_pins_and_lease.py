@@ -48,6 +48,7 @@ def test_a_running_restore_finishes_although_everything_expires(tmp_path: Path) 
     assert not {run.name for run in point.runs} & repo.run_names()
 
 
+@pytest.mark.slow
 def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refused(tmp_path: Path) -> None:
     """Whoever pins looks for sweeps, whoever sweeps looks for pins: at every call of the sweep one of the two gives way."""
     from tests.support.backups.maintained_repository import copied

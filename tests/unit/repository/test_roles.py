@@ -58,6 +58,7 @@ def test_only_the_named_writer_maintains(repo: MaintainedRepository) -> None:
     assert [each.maintains for each in repo.opened().trust.writers] == [False, True]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", sorted(FORGERIES.keys() - {"backup"}))
 def test_maintenance_signed_with_an_agents_key_counts_for_nothing(repo: MaintainedRepository, kind: str) -> None:
     points = repo.catalogue().points

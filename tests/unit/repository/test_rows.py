@@ -112,6 +112,7 @@ def test_a_key_longer_than_its_frame_is_damage() -> None:
         list(decode_rows(bytes.fromhex("0000ff7f61"), "it"))
 
 
+@pytest.mark.slow
 def test_a_value_that_no_reader_would_take_is_refused_before_there_is_a_point(tmp_path: Path) -> None:
     repo, cluster = SampleRepository(spill=tmp_path), Cluster()
     cluster.put(b"huge", bytes(LARGEST_CONTENT))

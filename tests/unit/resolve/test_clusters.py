@@ -120,6 +120,7 @@ def test_a_key_that_cannot_be_read_ends_it_unless_another_is_given(host: Host, m
     assert reach(own, root=host.root, listens=nobody).options.credentials.key == "/own/me.key"
 
 
+@pytest.mark.usefixtures("without_sandbox")
 def test_the_host_may_be_mounted_elsewhere() -> None:
     assert host_root({}) == Path("/")
     assert host_root({"BACKSTAY_HOST_ROOT": "/host"}) == Path("/host")

@@ -44,6 +44,7 @@ def test_without_credentials_the_variables_are_named(service: ServiceCodes, text
     assert helps in error.next_step
 
 
+@pytest.mark.slow
 def test_ssh_names_the_key_with_a_passphrase_the_alias_and_the_missing_service(tmp_path: Path) -> None:
     key = tmp_path / "id_ed25519"
     asyncssh.generate_private_key("ssh-ed25519").write_private_key(key, passphrase="secret", rounds=50)

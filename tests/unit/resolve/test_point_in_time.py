@@ -12,6 +12,8 @@ from backstay.cli.app import run
 from tests.support.backups.past_cluster import past_cluster
 from tests.support.console.console_server import served, site_of
 
+pytestmark = pytest.mark.slow
+
 WRITTEN = datetime(2026, 11, 23, 6, tzinfo=UTC)
 """Some hours after the data was written, so that its own times lie before the last backup."""
 

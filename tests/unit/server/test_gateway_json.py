@@ -34,6 +34,7 @@ def _plain(node: Node) -> Any:
     return node.text if node.kind is JsonType.STRING else json.loads(node.raw)
 
 
+@pytest.mark.slow
 @given(VALUES, st.sampled_from([None, 1]), st.booleans())
 def test_a_value_is_read_as_every_other_reader_reads_it(value: Any, indent: int | None, ascii_only: bool) -> None:
     data = json.dumps(value, indent=indent, ensure_ascii=ascii_only).encode("utf-8", "replace")
@@ -77,6 +78,7 @@ async def _streamed(pieces: Sequence[bytes]) -> list[bytes]:
     return values
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(st.lists(st.dictionaries(st.text(), VALUES), max_size=3), st.sampled_from([b"", b" \n"]), st.data())
 def test_a_stream_of_values_is_split_at_any_chunk_boundary(values: list[Any], space: bytes, data: Any) -> None:

@@ -76,6 +76,7 @@ def answer_between_writes(served: HandlerWithStore, op: Op, body: bytes, random:
     return served.transport.answered.pop(CALL)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("remembered", [4, key_index.MOST_CHANGES])
 def test_a_range_in_slices_equals_the_range_at_once(
     served: HandlerWithStore, remembered: int, monkeypatch: pytest.MonkeyPatch
@@ -180,6 +181,7 @@ def history_of(seed: int) -> tuple[object, ...]:
     return transport.answered, events, list(state.records()), state.leases.keys(LeaseId(LEASE))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", few(range(100), 8))
 def test_writes_and_their_events_in_slices_equal_those_at_once(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     at_once = history_of(seed)

@@ -153,6 +153,7 @@ def test_defragmenting_drops_compacted_history_from_the_file(running: RunningSto
     assert running.runner.sizes.total < before / 5
 
 
+@pytest.mark.slow
 def test_a_compaction_lowers_the_size_in_use_at_once(running: RunningStore) -> None:
     for number in range(20):
         running.put(b"k", b"x" * 2_000 + b"%d" % number)
@@ -200,6 +201,7 @@ def test_a_snapshot_has_all_acknowledged_writes_also_during_a_checkpoint(running
     running.until(lambda: _base_index(running) >= 30)
 
 
+@pytest.mark.slow
 def test_a_failed_checkpoint_is_reported_and_retried(running: RunningStore, monkeypatch: pytest.MonkeyPatch) -> None:
     assert running.runner.store is not None
     database = running.runner.store.member_directory / "snap" / "db"
@@ -218,6 +220,7 @@ def test_a_failed_checkpoint_is_reported_and_retried(running: RunningStore, monk
     running.until(lambda: _base_index(running) >= 30)
 
 
+@pytest.mark.slow
 def test_a_snapshot_is_whole_after_a_checkpoint_that_replaced_the_file_and_then_failed(running: RunningStore) -> None:
     assert running.runner.store is not None
     keys = [b"k%02d" % number for number in range(50)]
@@ -340,6 +343,7 @@ def test_a_view_of_a_backup_serves_its_keys_and_its_file(tmp_path: Path) -> None
     view.runner.close()
 
 
+@pytest.mark.slow
 def test_space_that_a_compaction_freed_counts_again_under_a_tight_quota(tmp_path: Path) -> None:
     clock = HandClock()
     tight = RunningOptions(engine=EngineOptions(*NO_IDENTITY, quota_bytes=8 << 20))

@@ -28,6 +28,7 @@ from tests.support.samples import golden
 DIRECTORIES = golden.KILLED + golden.COMPACTING
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DIRECTORIES)
 def test_a_killed_directory_reads_as_its_server_served_it(name: str, tmp_path: Path) -> None:
     expected = golden.expectation(name)
@@ -104,6 +105,7 @@ def check_members(store: OpenedStore, expected: dict[str, Any]) -> None:
     assert found == [[each["id"], each["name"], each["peerURLs"], each["isLearner"]] for each in expected["members"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [each for each in golden.DAMAGED_DIRS if "wal-gone" not in each and "commit" not in each]
 )
@@ -136,6 +138,7 @@ def test_a_database_newer_than_its_log_opens_alone_only_when_asked_for(name: str
         assert worst(store.findings) is Severity.ERROR
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DIRECTORIES)
 def test_a_directory_without_database_is_rebuilt_from_its_log_and_says_so(name: str, tmp_path: Path) -> None:
     directory = golden.unpack(name, tmp_path / "data")

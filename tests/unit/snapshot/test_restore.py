@@ -77,6 +77,7 @@ def test_a_restored_database_answers_every_hash_that_the_server_answered(version
     assert {tuple(each[:3]) for each in expectation["hashkv"]} <= answers
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", golden.KILLED + golden.COMPACTING)
 def test_a_directory_is_restored_with_the_writes_that_only_its_log_has(name: str, tmp_path: Path) -> None:
     directory = golden.unpack(name, tmp_path / "killed")

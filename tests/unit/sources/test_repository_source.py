@@ -47,6 +47,7 @@ def told_by(source: RepositorySource, at: int) -> dict[bytes, bytes]:
     return {item.key: item.value for item in source.items(ALL, Revision(at))}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_every_stored_revision_reads_back_exactly(seed: int, tmp_path: Path) -> None:
     repo, told = SampleRepository(spill=tmp_path), RecordedCluster(seed)

@@ -175,6 +175,7 @@ TAIL = st.one_of(
 HISTORY = st.lists(st.one_of(TAIL, st.builds(lambda lease: requests.LeaseGrant(100, lease), LEASES)), max_size=25)
 
 
+@pytest.mark.slow
 @given(HISTORY, st.lists(TAIL, min_size=1, max_size=4))
 @example(
     [requests.LeaseGrant(100, 1), requests.Put(b"a", b"v", 1), requests.Put(b"a", b"v")],

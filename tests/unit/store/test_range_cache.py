@@ -21,6 +21,7 @@ from tests.unit.store.sample_states import database, do, empty
 LISTS = [(b"a/", b"a0"), (b"b/", b"b0"), (b"a/5", b"b/5"), (b"a/", b"\0"), (b"b/7", b""), (b"z", b"a")]
 
 
+@pytest.mark.slow
 def test_a_cached_list_equals_a_fresh_read(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(range_cache, "KEPT_BYTES", 60_000)  # some lists have no room
     for seed in range(4):

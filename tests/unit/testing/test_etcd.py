@@ -35,6 +35,7 @@ def value_of(etcd: Etcd, key: bytes) -> bytes:
     return found.value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("in_process", [False, True])
 def test_a_store_is_there_and_gone_without_a_trace(in_process: bool) -> None:
     with Etcd(in_process=in_process) as etcd:
@@ -48,6 +49,7 @@ def test_a_store_is_there_and_gone_without_a_trace(in_process: bool) -> None:
     assert not place.exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("in_process", [False, True])
 def test_a_restart_keeps_the_port_and_the_data(in_process: bool) -> None:
     with Etcd(in_process=in_process) as etcd:
@@ -58,6 +60,7 @@ def test_a_restart_keeps_the_port_and_the_data(in_process: bool) -> None:
         assert value_of(etcd, b"a") == b"1"
 
 
+@pytest.mark.slow
 def test_a_killed_child_has_lost_nothing() -> None:
     with Etcd() as etcd:
         put(etcd, b"a", b"1")
@@ -69,6 +72,7 @@ def test_a_killed_child_has_lost_nothing() -> None:
         assert value_of(etcd, b"a") == b"1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("in_process", [False, True])
 def test_with_tls_a_client_without_a_certificate_is_refused(in_process: bool) -> None:
     with Etcd(certificates=True, in_process=in_process) as etcd:
@@ -108,6 +112,7 @@ def test_flags_are_etcds(tmp_path: Path) -> None:
         assert [member.name for member in client.cluster.members().members] == ["here"]
 
 
+@pytest.mark.slow
 def test_a_variable_for_etcd_in_the_users_environment_changes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ETCD_NAME", "elsewhere")
     monkeypatch.setenv("ETCD_DATA_DIR", "/nowhere")
@@ -115,6 +120,7 @@ def test_a_variable_for_etcd_in_the_users_environment_changes_nothing(monkeypatc
         assert [member.name for member in client.cluster.members().members] == ["test"]
 
 
+@pytest.mark.slow
 def test_a_store_that_does_not_start_says_why() -> None:
     with Etcd() as first, pytest.raises(BackstayError) as caught:
         Etcd(first.data_dir).start()
@@ -134,6 +140,7 @@ def test_a_store_that_does_not_start_leaves_nothing(tmp_path: Path, monkeypatch:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_nothing_outlives_a_test_process_that_is_killed(tmp_path: Path) -> None:
     """Each left a server that ran for ever, and 62 MiB in the temporary directory, which may have a long name."""
     place = tmp_path / ("long" * 25)
@@ -188,6 +195,7 @@ def test_the_factory_gives_as_many_as_wanted(etcd_factory: Callable[..., Etcd]) 
         assert client.kv.get(b"a") is None
 
 
+@pytest.mark.slow
 def test_a_project_of_somebody_else_has_the_fixtures(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """

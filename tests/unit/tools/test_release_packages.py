@@ -33,6 +33,7 @@ def small_deb(place: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return write_deb(place, place / "tree", "x86_64", backstay.__version__)
 
 
+@pytest.mark.slow
 def test_a_package_names_its_version_and_has_the_same_bytes_each_time(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

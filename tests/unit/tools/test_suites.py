@@ -50,6 +50,8 @@ def test_a_suite_has_its_command_and_something_runs_it(suite: Suite) -> None:
     ("folder", "markers", "suites"),
     [
         ("unit", set(), (TEST,)),
+        ("unit", {"slow"}, (INTEGRATION,)),
+        ("unit", {"slow", "soak"}, (SOAK,)),
         ("unit", {"soak"}, (SOAK,)),
         ("compat", {"older_etcd"}, (SOAK,)),
         ("formats", {"older_etcd"}, (INTEGRATION,)),
@@ -76,6 +78,15 @@ def run_pytest(project: Path, files: dict[str, str], *options: str) -> subproces
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("suite", "test"), [("test", "test_fast"), ("test-integration", "test_slow")])
+def test_a_slow_test_moves_to_the_integration_suite(suite: str, test: str, tmp_path: Path) -> None:
+    text = "import pytest\ndef test_fast(): pass\n@pytest.mark.slow\ndef test_slow(): pass"
+    done = run_pytest(tmp_path, {"tests/unit/test_it.py": text}, f"--suite={suite}")
+    assert re.findall(r"::(\w+) PASSED", done.stdout) == [test]
+
+
+@pytest.mark.slow
 def test_the_seed_decides_where_the_soak_begins(tmp_path: Path) -> None:
     def order(seed: int) -> list[int]:
         done = run_pytest(tmp_path, {"tests/soak/test_cases.py": TWENTY_CASES}, "--suite=soak", f"--seed={seed}")
@@ -86,12 +97,14 @@ def test_the_seed_decides_where_the_soak_begins(tmp_path: Path) -> None:
     assert order(1) == first != order(2)
 
 
+@pytest.mark.slow
 def test_the_soak_starts_no_test_after_its_time(tmp_path: Path) -> None:
     done = run_pytest(tmp_path, {"tests/soak/test_cases.py": TWENTY_CASES}, "--suite=soak", "--minutes=0")
     assert "the time allowed 0 of 20 tests" in done.stdout
     assert "PASSED" not in done.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", ["-n0", "-n2"])
 def test_a_soak_whose_time_is_over_names_the_range_that_is_left(workers: str, tmp_path: Path) -> None:
     options = ("--suite=soak", "--seed=4", "--cases=6-", "--minutes=0", workers)
@@ -99,6 +112,7 @@ def test_a_soak_whose_time_is_over_names_the_range_that_is_left(workers: str, tm
     assert "`make soak SEED=4 CASES=6-20` continues this run" in done.stdout
 
 
+@pytest.mark.slow
 def test_the_ranges_of_a_soak_have_each_case_once(tmp_path: Path) -> None:
     def cases(numbers: str) -> list[int]:
         done = run_pytest(tmp_path, {"tests/soak/test_cases.py": TWENTY_CASES}, "--suite=soak", f"--cases={numbers}")
@@ -114,6 +128,7 @@ def test_a_range_that_ends_before_it_begins_is_refused(tmp_path: Path) -> None:
     assert "'9-3' is no range" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "text", "refusal"),
     [
@@ -133,6 +148,7 @@ def test_a_test_that_would_escape_its_suite_fails(name: str, text: str, refusal:
     assert refusal in done.stdout + done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_failed", [False, True])
 def test_the_directory_of_a_fixture_ends_with_it_unless_a_test_has_failed(has_failed: bool, tmp_path: Path) -> None:
     first = f"""

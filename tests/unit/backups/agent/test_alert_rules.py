@@ -8,6 +8,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from backstay.backups.agent.metrics import METRICS
@@ -53,6 +54,7 @@ def after_five_hours(given: list[dict[str, str]], alerts: dict[str, list[dict[st
     }
 
 
+@pytest.mark.slow
 def test_a_vanished_host_raises_an_alert_and_a_healthy_host_does_not(tmp_path: Path) -> None:
     critical = {"cluster": "prod", "severity": "critical"}
     gone: dict[str, list[dict[str, str]]] = {

@@ -8,6 +8,8 @@ import signal
 from base64 import b64encode
 from pathlib import Path
 
+import pytest
+
 from backstay.backups.restore.temporary_snapshot import open_private
 from backstay.formats import schema
 from backstay.formats.encryption_metadata import decode_sealing_note, name_of
@@ -20,6 +22,8 @@ from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
 from tests.support.backups.followed_cluster import followed, hash_of, local_place, state_of
 from tests.support.server.encrypted_store import CHANGED, MARKER, change_key, hearing_hangups, until_logged
+
+pytestmark = pytest.mark.slow
 
 
 def test_any_moment_of_an_encrypted_store_comes_back_as_it_was_stored_also_after_a_key_change(tmp_path: Path) -> None:

@@ -84,6 +84,7 @@ class FailingStore(MemoryStore):
         return size
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 def test_a_copy_that_is_interrupted_anywhere_lists_whole_points_and_goes_on(
     repo: SampleRepository, after: bool
@@ -186,6 +187,7 @@ def test_a_run_that_expired_at_the_source_is_reported_and_no_failure(repo: Sampl
     assert report.plan.absent == (gone,)
 
 
+@pytest.mark.slow
 def test_a_copy_follows_what_maintenance_did_at_the_source(tmp_path: Path) -> None:
     source, cluster = MaintainedRepository(spill=tmp_path), small_history()
     early, late = MemoryStore(source.clock), MemoryStore(source.clock)

@@ -21,6 +21,8 @@ from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.many_points import LargeRepository, growth
 
+pytestmark = pytest.mark.slow
+
 POLICY = Policy((Rule.parse("1h:30d"),), timedelta(days=3), 1)
 
 

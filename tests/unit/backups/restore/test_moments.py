@@ -19,6 +19,8 @@ from tests.support.backups.followed_cluster import BatchWriter
 from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
 from tests.support.harness.sampling import few
 
+pytestmark = pytest.mark.slow
+
 
 def restored(repo: SampleRepository, revision: int, target: Path) -> Path:
     repository = repo.repository()

@@ -91,6 +91,7 @@ def revoke(repo: MaintainedRepository, key: SigningKey, since: dict[str, int]) -
     put_trust(repository, repo.root, now=repo.now, writers=[revoked if each is own else each for each in writers])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("who", ["host", "host without a policy", "maintainer", "revoked"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_no_forged_commit_lets_a_maintainer_delete_what_is_needed(
@@ -174,6 +175,7 @@ def test_a_backup_after_a_forged_merge_does_not_rest_on_it(repo: MaintainedRepos
     assert repo.assert_all_restore() == POINTS + 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("almost", [True, False])
 def test_a_false_merge_of_a_false_merge_costs_nothing_and_holds_up_no_other_merge(
     repo: MaintainedRepository, *, almost: bool

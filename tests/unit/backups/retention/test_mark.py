@@ -106,6 +106,7 @@ LEAP_DAY = datetime(2024, 2, 27, tzinfo=UTC)
 assert monthrange(2024, 2)[1] == 29
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     begin=BEGINS, steps=STEPS, rules=RULES, zone=ZONES,
@@ -228,6 +229,7 @@ POLICIES = st.builds(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(
     backups=st.lists(

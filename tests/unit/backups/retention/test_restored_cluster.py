@@ -5,6 +5,8 @@ from __future__ import annotations
 from datetime import timedelta
 from pathlib import Path
 
+import pytest
+
 from backstay.backups.agent.repository_state import read_heads
 from backstay.backups.retention.mark import apply
 from backstay.backups.retention.plan import make_plan
@@ -14,6 +16,8 @@ from backstay.repository.notes.verification_results import Fact, PointFact
 from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import small_history
 from tests.support.services.metered_store import MeteredStore
+
+pytestmark = pytest.mark.slow
 
 POLICY = Policy((), all_within=DAY, lineage_grace=3 * DAY, counts=(Count("daily", 3), Count("weekly", 4)))
 

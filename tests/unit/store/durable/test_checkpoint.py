@@ -27,6 +27,8 @@ from backstay.store.state import without_value
 from tests.support.samples import golden
 from tests.support.server.durable_stores import SMALL, do, keys_of, put
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_checkpoint_in_a_child_keeps_everything_and_shortens_the_log(tmp_path: Path) -> None:
     store = open_store(tmp_path / "data", options=SMALL)

@@ -51,6 +51,7 @@ def test_the_log_goes_on_over_several_segments(tmp_path: Path) -> None:
     again.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SINGLE)
 def test_a_killed_etcds_directory_is_taken_over(name: str, tmp_path: Path) -> None:
     data = golden.unpack(name, tmp_path / "data")
@@ -74,6 +75,7 @@ def test_a_second_store_gets_a_directory_in_use_error(tmp_path: Path) -> None:
     open_store(tmp_path / "data").close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", REPAIRED)
 def test_crash_damage_is_repaired_and_reported_once(name: str, tmp_path: Path) -> None:
     data = golden.unpack(name, tmp_path / "data")

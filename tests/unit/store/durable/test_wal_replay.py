@@ -160,6 +160,7 @@ except BackstayError as problem:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("newest", ["map_written", "copied"])
 def test_a_segment_that_is_cut_while_it_is_read_does_not_end_the_reader(newest: str, tmp_path: Path) -> None:
     """Our own server cuts it to what is written; an etcd that starts may cut it anywhere."""

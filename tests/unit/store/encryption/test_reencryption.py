@@ -133,6 +133,7 @@ def test_values_written_by_another_etcd_are_encrypted_at_the_next_start(tmp_path
         assert not plain_values(data)
 
 
+@pytest.mark.slow
 def test_a_cut_of_the_power_during_a_change_loses_no_value(tmp_path: Path, sample: Sample) -> None:
     root = tmp_path / "root"
     root.mkdir()

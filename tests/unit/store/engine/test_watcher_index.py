@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import random
 
+import pytest
+
 from backstay.store.key_ranges import KeyRange
 from backstay.store.watch import Watcher, WatchSpec, WatchStream
 from backstay.store.watch.watcher_index import WatcherIndex, is_prefix
@@ -12,6 +14,7 @@ STARTS = (b"a", b"ab", b"abc", b"abcd", b"b", b"\xff", b"a\xff", b"")
 ENDS = (b"", b"", b"\0", b"b", b"ac", b"abd", b"abce", b"a\xff\0", b"c")
 
 
+@pytest.mark.slow
 def test_a_key_finds_each_of_its_watchers_once() -> None:
     chosen = random.Random(5)
     index = WatcherIndex()

@@ -191,6 +191,7 @@ def test_history_is_the_same_by_revision_and_by_key(monkeypatch: pytest.MonkeyPa
     assert len(seen(7, WatchSpec(b"\0", b"\0", compacted + 1))) == 301
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sealed", [False, True])
 @pytest.mark.parametrize("seed", range(10))
 def test_no_compaction_overtakes_a_watcher_that_had_caught_up(seed: int, sealed: bool) -> None:
