@@ -56,6 +56,7 @@ def found(
             backups=backups,
             last_backups=remembered,
             options=None,
+            data_dir=backup.parents[1] / "var/lib/etcd",
         )
     )
 
