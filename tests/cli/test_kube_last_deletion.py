@@ -306,6 +306,32 @@ def test_the_advice_to_repeat_a_command_names_the_state_that_it_has_read(
     assert history.restore("-n", "shop", "cm/a", "--at", state) == {"a"} and history.value("shop/a") == "good"
 
 
+@pytest.mark.parametrize("kept_in", ["backup", "history", "archive"])
+def test_a_helm_release_comes_back_as_it_was_before_helm_marked_it(kept_in: str, history: History) -> None:
+    def write_record(status: str) -> None:
+        history.put(record, labels={"owner": "helm", "name": "app", "version": "1", "status": status, "value": status})
+
+    record = "shop/sh.helm.release.v1.app.v1"
+    write_record("deployed")
+    history.days_pass(1)
+    write_record("uninstalling")
+    history.wait(minutes=10)  # a hook runs
+    if kept_in == "backup":
+        history.back_up()
+    history.delete("shop/a", record)
+    if kept_in == "archive":
+        history.archive()
+    elif kept_in == "history":
+        history.back_up(compacts=False)
+    history.start()
+    try:
+        history.restore("-n", "shop")
+    except Unclear as asked:  # a backup has run since the mark
+        history.restore("-n", "shop", "--at", asked.args[-1])
+    assert history.value(record) == "deployed"
+    assert "lacks the last version" not in history.said
+
+
 def test_a_quiet_namespace_is_searched_without_opening_each_backup(history: History) -> None:
     history.days_pass(20)
     history.start()

@@ -13,6 +13,7 @@ from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
 RECORD_KINDS = ("Secret", "ConfigMap")
+RECORD_PREFIX = "sh.helm.release.v1."
 _LARGEST_BYTES = 64 << 20
 _GZIP = 16 + zlib.MAX_WBITS
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -27,7 +28,7 @@ class HelmRelease(NamedTuple):
     @property
     def record_prefix(self) -> str:
         """What the names of its records begin with."""
-        return f"sh.helm.release.v1.{self.name}.v"
+        return f"{RECORD_PREFIX}{self.name}.v"
 
 
 def revision_of(obj: JsonObject | None) -> int:
@@ -36,6 +37,11 @@ def revision_of(obj: JsonObject | None) -> int:
     version = text(labels, "version")
     is_record = text(obj, "kind") in RECORD_KINDS and text(labels, "owner") == "helm" and version.isdecimal()
     return int(version) if is_record else 0
+
+
+def is_uninstalling(obj: JsonObject | None) -> bool:
+    """Whether it is a record with the mark that `helm uninstall` sets first. Helm cannot upgrade a release with this mark."""
+    return bool(revision_of(obj)) and text(obj, "metadata", "labels", "status") == "uninstalling"
 
 
 def release_of(obj: JsonObject | None) -> HelmRelease | None:

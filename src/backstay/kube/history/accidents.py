@@ -5,6 +5,7 @@ So an accident reaches back from its last loss:
 * while there is another loss shortly before, and the lost objects already existed then,
 * while a finished Job, or an object that the lost ones need, was deleted shortly before,
 * while the namespace, the definition or the owner of a lost object was already being deleted,
+* while a deleted record of Helm was marked as uninstalling, because hooks can run for long after that mark,
 * while an object that the user has named is missing.
 
 It has only the last edit of each object.
@@ -19,7 +20,7 @@ from typing import NamedTuple
 
 from backstay.kube.compare import Change
 from backstay.kube.export.references import CONTAINERS, Reference
-from backstay.kube.helm import revision_of
+from backstay.kube.helm import is_uninstalling, revision_of
 from backstay.kube.history.edits import may_be_restore
 from backstay.kube.history.losses import Horizon, Loss
 from backstay.kube.objects import Objects
@@ -48,6 +49,7 @@ class Accident:
         self._keys: set[bytes] = set()
         self._edits: dict[bytes, Loss] = {}
         self._causes: set[Reference] = set()
+        self._uninstalling: set[Reference] = set()
         self._needs: set[Reference] = set()
         self._has_named, self._created = True, 0
         self._add(last)
@@ -113,7 +115,8 @@ class Accident:
     def may_begin_before(self, horizon: Horizon) -> bool:
         """Whether a loss behind `horizon` could belong to this accident."""
         is_near = horizon.is_near(self.first) and horizon.revision > self._created
-        return is_near or not self._has_named or any(cause.kind in CONTAINERS for cause in self._causes)
+        has_begun = bool(self._uninstalling) or any(cause.kind in CONTAINERS for cause in self._causes)
+        return is_near or not self._has_named or has_begun
 
     def reach_back(self, loss: Loss) -> bool:
         """Take the next older loss if it belongs to this accident. Returns False if the accident began after it."""
@@ -122,11 +125,12 @@ class Accident:
         if not is_near or (is_again and not revision_of(loss.object.json)):
             # An owner that was missing for long is no cause. A namespace may be Terminating for any time.
             self._causes = {cause for cause in self._causes if cause.kind in CONTAINERS}
-            if self._has_named and not self._causes:
+            if self._has_named and not self._causes and not self._uninstalling:
                 return False
         reference = Reference.to(loss.object.identity)
         goes_along = is_near and (reference in self._needs or loss.losses.is_finished_and_kept(loss.object))
-        is_related = loss.change is Change.DELETED and (reference in self._causes or goes_along)
+        is_cause = reference in self._causes or reference in self._uninstalling
+        is_related = loss.change is Change.DELETED and (is_cause or goes_along)
         if is_related or ((is_near or not self._has_named) and loss.losses.includes(loss.object)):
             self._add(loss)
         return True
@@ -145,7 +149,10 @@ class Accident:
             self._created = max(self._created, obj.create_revision)
         if loss.change is Change.CHANGED:
             self._edits[obj.key] = loss
+        elif is_uninstalling(obj.json):
+            self._uninstalling.add(Reference.to(obj.identity))
         else:
+            self._uninstalling.discard(Reference.to(obj.identity))
             if losses.is_authored(obj):
                 self.deletions.setdefault(obj.key, loss)
             self._needs |= losses.needs(loss)

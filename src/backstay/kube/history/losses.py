@@ -1,7 +1,8 @@
 """The losses in the history of a cluster: the revisions at which objects stopped being whole.
 
-An object is whole until its deletion begins, which may be long before its key is removed. Objects that come and go by themselves,
-such as the Pods of a Deployment, are no loss. For the objects that the user wants to overwrite, an edit is a loss too.
+An object is whole until its deletion begins, which may be long before its key is removed. Kubernetes marks it as Terminating first,
+and Helm marks its record as uninstalling. Objects that come and go by themselves, such as the Pods of a Deployment, are no loss.
+For the objects that the user wants to overwrite, an edit is a loss too.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.facts import look_up, selects_pods
 from backstay.kube.export.references import CONTAINERS, Reference, deleted_with, needs, storage_of, uses
 from backstay.kube.finalizers import is_same_and_whole, is_terminating
-from backstay.kube.helm import release_of
+from backstay.kube.helm import RECORD_PREFIX, is_uninstalling, release_of
 from backstay.kube.history.edits import is_edit
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.printers.label_selectors import LabelSelector
@@ -202,7 +203,7 @@ class Losses:
             if before is None or not self._may_matter(key):
                 continue
             is_same = after is not None and after.create_revision == before.create_revision
-            if after is not None and is_same and self._is_overwritten_key(key):
+            if after is not None and is_same and (self._is_overwritten_key(key) or _is_helm_key(key)):
                 yield from self._loss(
                     self.objects.decode(before), later.decode(after).json or {}, self.objects.revision
                 )
@@ -267,7 +268,8 @@ class Losses:
         """The loss, if it is one that `obj` has become `after`."""
         if is_terminating(obj.json) or after == {}:
             return
-        if not is_same_and_whole(obj.json, after):
+        is_marked_now = is_uninstalling(after) and not is_uninstalling(obj.json)
+        if is_marked_now or not is_same_and_whole(obj.json, after):
             yield Loss(obj, revision, self)
         elif (
             obj.json
@@ -286,6 +288,8 @@ class Losses:
         return self._scope.prunes or release_of(self.objects.decode(item).json) is not None
 
     def _is_terminating(self, item: KeyValue) -> bool:
+        if item.version > 1 and _is_helm_key(item.key) and is_uninstalling(self.objects.decode(item).json):
+            return True
         return deletion_timestamp.is_terminating(item) is not False and is_terminating(self.objects.decode(item).json)
 
     def _is_overwritten_key(self, key: bytes) -> bool:
@@ -378,6 +382,10 @@ def present_in(later: Objects) -> Present:
         return None if now is None else now.json or {}
 
     return present
+
+
+def _is_helm_key(key: bytes) -> bool:
+    return RECORD_PREFIX.encode() in key
 
 
 def _may_be_lost(resource: Resource) -> bool:
