@@ -192,6 +192,18 @@ def test_one_command_restores_the_rest_of_the_accident_in_every_scope(source: st
     assert day.server.find("configmap", "ledger", "pay") and day.server.find("priorityclass", "high")
 
 
+def test_the_commands_that_lost_prints_restore_a_node_too(day: Day, capsys: pytest.CaptureFixture[str]) -> None:
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "worker", "uid": "worker"}}
+    with connect(day.etcd.endpoint) as client:
+        client.put("/registry/minions/worker", json.dumps(node))
+        client.delete("/registry/minions/worker")
+    day.delete(TODAY)
+    assert run(["kube", "lost", "--from", "near"], day.environment) == 3
+    for line in re.findall(r"bring it back: (.*)", capsys.readouterr().out):
+        day.run(f"{line} --wait 0s -y")
+    assert day.server.find("node", "worker") and day.has_todays_work
+
+
 def test_a_new_public_address_is_named(day: Day) -> None:
     def front(address: str, **metadata: str) -> Json:
         status = {"loadBalancer": {"ingress": [{"ip": address}]}}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -168,7 +168,7 @@ def _when(deleted: Moments | None) -> str:
 
 
 def _restoring(
-    restore: Command, last: str, namespace: str | None, types: Sequence[str], deleted: Iterable[Identity]
+    restore: Command, last: str, namespace: str | None, types: Sequence[str], deleted: Collection[Identity]
 ) -> list[Command]:
     """The commands that restore what was deleted between the two states, and nothing that the user has not asked about."""
     line = fragment("{}{}", restore, options("--missing-in", [] if last == _LIVE else [last]))
@@ -177,8 +177,14 @@ def _restoring(
         for identity in deleted:
             places.setdefault(identity.namespace, []).append(identity)
         return [_naming(line, identities) for identities in places.values()]
-    line = fragment("{} {}", line, arguments(types)) if types else line
-    return [fragment("{}{}", line, options("-n", [namespace] if namespace is not None else []))]
+    place = options("-n", [namespace] if namespace is not None else [])
+    if types:
+        return [fragment("{} {}{}", line, arguments(types), place)]
+    nodes = [identity for identity in deleted if identity.group_resource == "nodes"]
+    commands = [_naming(line, nodes)] if nodes else []  # a restore leaves out each Node that nobody names
+    if len(nodes) < len(deleted):
+        commands.append(fragment("{}{}", line, place))
+    return commands
 
 
 def _naming(restore: Command, identities: Sequence[Identity]) -> Command:
