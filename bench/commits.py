@@ -15,8 +15,20 @@ from tools.tar_files import extract_all
 ROOT = Path(__file__).resolve().parents[1]
 
 
+def name_of(commit: str) -> str:
+    """The short name of a commit, or of the commit in a checkout."""
+    if Path(commit, "src", "backstay").is_dir():
+        return subprocess.check_output(["git", "-C", commit, "rev-parse", "--short", "HEAD"], text=True).strip()
+    return commit
+
+
 def install(commit: str) -> Path:
-    """Build `commit`, unless the cache has it. Returns the directory for PYTHONPATH, which has no libraries."""
+    """Build `commit`, unless the cache has it. Returns the directory for PYTHONPATH, which has no libraries.
+
+    `commit` may also be the directory of a checkout whose extension is built.
+    """
+    if Path(commit, "src", "backstay").is_dir():
+        return Path(commit, "src").resolve()
     name = subprocess.check_output(["git", "-C", ROOT, "rev-parse", f"{commit}^{{commit}}"], text=True).strip()
     target = cache_directory() / f"program-{name}"
     if not target.exists():

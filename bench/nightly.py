@@ -1,6 +1,6 @@
 """README's `run`, beside `etcdctl snapshot save` and the same job by hand: `python -m bench.nightly [--write]`.
 
-Needs zstd and age, and eight times the size of the store on the disk.
+Needs zstd, and eight times the size of the store on the disk.
 """
 
 from __future__ import annotations
@@ -9,13 +9,13 @@ import argparse
 import contextlib
 import json
 import os
-import subprocess
 import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from statistics import median
@@ -27,6 +27,7 @@ from backstay.backups.assessment.checks import assess
 from backstay.backups.create.changed_records import Computing
 from backstay.backups.create.live_snapshot import NamedStore
 from backstay.backups.create.settings import BackupSettings
+from backstay.crypto.key_slots import identity_of
 from backstay.etcd import Client, ConnectionOptions
 from backstay.snapshot.opened import open_file
 from bench import commits, measure, stores, surroundings
@@ -41,11 +42,15 @@ from tests.support.kubernetes.encrypted_values import configuration, encrypt
 SECRETS_PER_GIB, KEY = 20_000, "aescbc:one:a"
 PUT_SECONDS = 0.02
 HOURLY = "0 * * * *"
+RUNS = {"the first run": 0, "a later run": 60, "nothing due": 61}
+"""The minute of each kind of run."""
 SAVE = "`etcdctl snapshot save`"
 INTRODUCTION = """## The nightly run
 
 `run` backs up to two local repositories, while a client puts. The first run of a day also drills both copies. *By hand* is
 a script: save, zstd, age, two copies, and one restore with a started etcd. *Read* is what comes from the repositories.
+etcd, the repositories and the scratch directory share one disk. So `run` keeps its temporary files
+[in memory](reference/host.md#memory); *private* counts them once for each mapping.
 
 | store | job | seconds | ratio | CPU s | private MiB | read MiB | slowest put, ms |
 |---|---|---:|---:|---:|---:|---:|---:|"""
@@ -108,7 +113,8 @@ def beside_puts(etcd: EtcdProcess, job: Callable[[], Cost]) -> Cost:
         return slowest
 
     os.sync()
-    with Client(ConnectionOptions.of([etcd.endpoint])) as client, ThreadPoolExecutor(1) as pool:
+    patient = replace(ConnectionOptions.of([etcd.endpoint]), command_timeout_seconds=120)
+    with Client(patient) as client, ThreadPoolExecutor(1) as pool:
         client.maintenance.status()  # connects
         putting = pool.submit(slowest_put)
         try:
@@ -128,7 +134,7 @@ def new_directory() -> Iterator[Path]:
 def measure_peers(etcd: EtcdProcess) -> dict[str, Cost]:
     """The jobs with etcd's own tools."""
     clients, others = (f"http://127.0.0.1:{port}" for port in free_ports(2))
-    programs = (etcd.peer.etcd.parent, os.environ["PATH"])
+    programs = (etcd.peer.etcd.parent, peers.tool("age").directory, os.environ["PATH"])
     variables = {
         "SOURCE": etcd.endpoint,
         "CLIENTS": clients,
@@ -138,15 +144,15 @@ def measure_peers(etcd: EtcdProcess) -> dict[str, Cost]:
 
     def script(text: str) -> Cost:
         with new_directory():
-            subprocess.run(["age-keygen", "-o", "key"], env=variables, check=True, capture_output=True)
+            Path("key").write_text(f"{identity_of(os.urandom(32)).secret}\n")
             command = ["bash", "-eo", "pipefail", "-c", text]
             return beside_puts(etcd, lambda: Cost(measure.run(command, variables, allowed=(0,))))
 
     return {SAVE: script(BY_HAND.splitlines()[1]), "by hand": script(BY_HAND)}
 
 
-def measure_runs(etcd: EtcdProcess, program: Program, keys: Path) -> dict[str, Cost]:
-    """Set up two repositories, and measure each kind of run."""
+def measure_runs(etcd: EtcdProcess, program: Program, keys: Path, jobs: Sequence[str]) -> dict[str, Cost]:
+    """Set up two repositories, and measure these `RUNS`."""
     # Both backups are on one day. etcd's start is hours ago by then, or the watch of etcd would examine its election.
     first = (datetime.now(UTC) + timedelta(days=1)).replace(hour=2, minute=5)
     with new_directory() as directory:
@@ -162,9 +168,9 @@ def measure_runs(etcd: EtcdProcess, program: Program, keys: Path) -> dict[str, C
             at = first + timedelta(minutes=minutes)
             return beside_puts(etcd, lambda: program.run(["run", "--once"], environment, at))
 
-        costs = {"the first run": run(0), "a later run": run(60), "nothing due": run(61)}
-        if (made := len(list(directory.glob("far/manifests/*/*")))) != 2:
-            raise measure.BenchFailed(f"the three runs have made {made} backups instead of 2")
+        costs = {job: run(RUNS[job]) for job in jobs}
+        if (made := len(list(directory.glob("far/manifests/*/*")))) != min(2, len(jobs)):
+            raise measure.BenchFailed(f"{len(jobs)} runs have made {made} backups")
     return {job + program.suffix: cost for job, cost in costs.items()}
 
 
@@ -181,7 +187,7 @@ def measure_checks(etcd: EtcdProcess, keys: Path, secrets: int) -> float:
         return time.process_time() - used
 
 
-def measure_store(size: int, programs: Sequence[Program], runs: int) -> tuple[list[str], str]:
+def measure_store(size: int, programs: Sequence[Program], runs: int, jobs: Sequence[str]) -> tuple[list[str], str]:
     """The rows for a store of `size` bytes, and a sentence about the checks."""
     store, secrets = stores.prepare(size, stores.cache_directory()), SECRETS_PER_GIB * size // GIB
     rounds = []
@@ -194,7 +200,7 @@ def measure_store(size: int, programs: Sequence[Program], runs: int) -> tuple[li
             for _ in range(runs):
                 rounds.append(measure_peers(etcd))
                 for program in programs:
-                    rounds[-1] |= measure_runs(etcd, program, keys)
+                    rounds[-1] |= measure_runs(etcd, program, keys, jobs)
             checks = measure_checks(etcd, keys, secrets)
     peer = median(costs[SAVE].process.seconds for costs in rounds)
     rows = [row(store.label, job, [costs[job] for costs in rounds], peer) for job in rounds[0]]
@@ -249,15 +255,16 @@ def main(arguments: list[str]) -> None:
     parser.add_argument("--sizes", type=int, nargs="*", default=[100, 1024], metavar="MIB")
     parser.add_argument("--days", type=int, nargs="*", default=[1, 30], help="of hourly backups before an idle run")
     parser.add_argument("--runs", type=int, default=3, help="the table gives medians")
-    parser.add_argument("--beside", metavar="COMMIT", help="also measure the backstay of this commit")
+    parser.add_argument("--beside", metavar="COMMIT", help="also measure the backstay of this commit or checkout")
+    parser.add_argument("--first-only", action="store_true", help="leave out the runs without a drill")
     parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     programs = [Program()]
     if chosen.beside:
-        programs.append(Program(f", {chosen.beside}", (commits.install(chosen.beside),)))
+        programs.append(Program(f", {commits.name_of(chosen.beside)}", (commits.install(chosen.beside),)))
     lines, checks = [INTRODUCTION], ""
     for size in chosen.sizes:
-        rows, checks = measure_store(size * MIB, programs, chosen.runs)
+        rows, checks = measure_store(size * MIB, programs, chosen.runs, list(RUNS)[: 1 if chosen.first_only else None])
         lines += rows
     method = surroundings.file_system(Path(tempfile.gettempdir()))
     lines += ["", f"Medians of {chosen.runs} runs; {method}; {surroundings.load()}. {checks}"]

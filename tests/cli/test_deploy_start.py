@@ -160,6 +160,20 @@ def test_without_systemd_another_command_is_suggested(host: Host, monkeypatch: p
     assert not host.units.exists()
 
 
+def test_a_removal_names_the_metrics_and_the_plain_secrets_that_stay(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    host.run("deploy", "systemd", "--start", "--metrics-dir", str(host.root))
+    metrics = host.root / "backstay-etcd.prom"
+    undo = host.root / "state/kube-restore/1.db"
+    for file in (metrics, undo):
+        file.parent.mkdir(exist_ok=True)
+        file.touch()
+    kept = host.run("deploy", "systemd", "--remove")["kept"]
+    assert (kept["metrics"], kept["unencrypted"]) == ([str(metrics)], [str(undo.parent)])
+
+
 def test_a_removal_stops_the_timers_and_keeps_edited_units_and_those_of_others(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -94,6 +94,21 @@ def test_a_run_reads_each_copy_once_and_starts_one_etcd(host: Host, read_bytes: 
     assert host.etcd_starts() == 2, "no run relies on the etcd of an earlier one"
 
 
+def test_a_test_run_restores_only_in_its_drill(host: Host, read_bytes: Counter[str]) -> None:
+    assert json.loads(host.say("run", "--test", "-o", "json"))["restored"]["keys"] == 12
+    assert "repository" not in read_bytes
+
+
+def test_a_run_removes_old_undo_files(host: Host) -> None:
+    old, new = (host.root / f"state/kube-restore/2020010{day}T000000.000000Z.db" for day in (1, 2))
+    old.parent.mkdir()
+    for file in (old, new):
+        file.touch()
+    os.utime(old, (0, 0))
+    host.night()
+    assert list(old.parent.iterdir()) == [new]
+
+
 @pytest.mark.parametrize(
     "command", ["drill far", "verify far", "verify far --level rebuilt", "verify far --level drilled"]
 )
@@ -142,7 +157,7 @@ def test_a_backup_is_verified_even_if_its_drill_cannot_begin(host: Host, monkeyp
     def refuse(*_: object, **__: object) -> None:
         raise errors.TARGET_FULL.error("no room for the drill")
 
-    monkeypatch.setattr("backstay.backups.restore.restore.require_room", refuse)
+    monkeypatch.setattr("backstay.backups.restore.drill.require_room", refuse)
     assert [copy["verified"] for copy in host.night(status=3).values()] == [1, 1]
     for place in PLACES:
         (backup,) = json.loads(host.say("list", place, "-o", "json"))

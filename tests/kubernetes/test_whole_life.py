@@ -7,13 +7,16 @@ from pathlib import Path
 import pytest
 
 from tests.support.life import events
+from tests.support.life.footprint import MARK, faults_of_files
 from tests.support.life.plans import ACCIDENTS, ORDINARY, SEEDS, Plan, Setup, draw, fullest_plans
 from tests.support.life.promises import live
 
 pytestmark = pytest.mark.timeout(1800)
 
 LIVES = {
-    "one-host": Plan(setup=Setup(far="bucket", is_encrypted=True), events=("import", "deleted-namespace")),
+    "one-host": Plan(
+        setup=Setup(far="bucket", is_encrypted=True), events=("import", "deleted-namespace", "filling-disk")
+    ),
     "three-hosts": Plan(setup=Setup(hosts=3, has_passwords=True), events=("destroyed-database",)),
 }
 
@@ -21,6 +24,15 @@ LIVES = {
 @pytest.mark.parametrize("name", LIVES)
 def test_backstay_keeps_its_promises_in_a_short_life(name: str, tmp_path: Path) -> None:
     live(LIVES[name], tmp_path)
+
+
+def test_the_fourth_promise_finds_unlisted_files_and_plain_secrets(tmp_path: Path) -> None:
+    wrong = ("var/lib/backstay/new", "var/lib/backstay/log/run.log", "var/tmp/.part-1/restored.db", "mnt/nas/file")
+    for name in (*wrong, "var/lib/etcd.before-recover-1/member/snap/db"):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(MARK)
+    faults = list(faults_of_files(tmp_path, is_after_kill=True))
+    assert len(faults) == len(wrong) and all(name in str(faults) for name in wrong)
 
 
 def test_every_pair_that_can_meet_does_so_in_a_long_life() -> None:

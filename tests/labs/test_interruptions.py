@@ -24,4 +24,4 @@ def test_a_lab_goes_on_after_every_interruption(learner: OrdinaryUser) -> None:
         assert (each["notes"], each["hints"]) == ("the port is in the manifest", 1)
     spent = [each["seconds"] for each in results]
     assert spent == sorted(spent) and spent[0] >= 99 and spent[-1] < 1000, "the clock has lost or won time"
-    assert "no space left" in results[-1]["not_saved"] and "128 MiB of free disk" in results[-1]["refused"]
+    assert "no space left" in results[-1]["not_saved"] and "for a lab" in results[-1]["refused"]

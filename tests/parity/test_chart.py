@@ -41,6 +41,7 @@ repositories = ["near", "far"]
 """
 RANCHER = """
 state_dir = "/srv/state"
+scratch_dir = "/data/scratch"
 
 [tiers.own]
 like = "staging"

@@ -5,12 +5,10 @@ from __future__ import annotations
 import gzip
 import io
 import lzma
-import shutil
 import tarfile
 import zipfile
 from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
@@ -45,17 +43,6 @@ def test_a_file_is_unpacked_only_so_many_times_over(tmp_path: Path) -> None:
             open_file(path).close()
         path.write_bytes(gzip.compress(path.read_bytes()))
     assert refused(lambda: open_file(path)).kind is errors.BACKUP_UNPACKABLE
-
-
-def test_unpacking_leaves_room_on_the_disk_to_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    class Usage(NamedTuple):
-        total: int
-        free: int
-
-    path = tmp_path / "snapshot.db.gz"
-    path.write_bytes(gzip.compress(bytes(1000)))
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: Usage(100 << 30, opened_unpack.KEPT_FREE_BYTES - 1))
-    assert refused(lambda: open_file(path)).kind is errors.TARGET_FULL
 
 
 def test_a_packed_file_that_wants_much_memory_is_refused_with_the_tool_that_takes_it(

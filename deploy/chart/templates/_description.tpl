@@ -71,6 +71,7 @@ Each definition returns JSON.
 {{- merge $timing (dict
   "cluster" $chosen
   "name" (printf "backstay-%s" $name)
+  "scratch" ($configuration.scratch_dir | default "")
   "metrics" (.Values.metricsDir | default $configuration.metrics_dir | default "")
   "state" (.Values.stateDir | default $configuration.state_dir | default "/var/lib/backstay" | clean)
   "pki" (without (list $cluster.cacert $cluster.cert $cluster.key) nil "")

@@ -163,7 +163,7 @@ tolerations:
 {{- /* A missing disk must not keep the pod from starting, so a share is reached through /mnt or /media. */ -}}
 {{- $number = 0 -}}
 {{- $places := list -}}
-{{- range .description.places }}{{ $places = append $places (regexReplaceAll "^(/mnt|/media)/.*" . "${1}") }}{{ end -}}
+{{- range append .description.places .description.scratch | compact }}{{ $places = append $places (regexReplaceAll "^(/mnt|/media)/.*" (clean .) "${1}") }}{{ end -}}
 {{- range include "backstay.outermost" (append $places .description.state) | fromJsonArray -}}
   {{- if ne . $description.state -}}
     {{- $found = append $found (dict "name" (include "backstay.numbered" (list "copies" $number)) "path" . "source" (dict "hostPath" (dict "path" . "type" "DirectoryOrCreate"))) -}}

@@ -21,7 +21,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.blobs.endpoint import invalid
-from backstay.durable.mounts import unmounted
+from backstay.durable.mounts import not_mounted, unmounted
 from backstay.errors.suggest import ROUTINE, Command, fragment, suggest
 
 _SCHEMES = {"s3": "s3", "gs": "gs", "gcs": "gs", "azure": "az", "az": "az", "azureblob": "az"}
@@ -210,12 +210,6 @@ def missing_directory(root: Path) -> errors.BackstayError:
     elif root.name == location:
         step = f"{errors.STORAGE_ABSENT.next_step}; if this is a name from a backstay.toml, add --config FILE"
     return errors.STORAGE_ABSENT.error(what, where=location, why=why, next_step=step)
-
-
-def not_mounted(point: str) -> tuple[str, str]:
-    """The reason and the next step for a mount point at which nothing is mounted."""
-    why = f"/etc/fstab has a disk or share for `{point}`, but it is not mounted"
-    return why, f"mount it first: `{suggest(ROUTINE, 'mount {}', point)}`"
 
 
 def missing_driver(scheme: str, requirement: str, problem: ImportError) -> errors.BackstayError:

@@ -43,9 +43,14 @@ from backstay.blobs.interface import (
 )
 from backstay.durable import Disk, Held, LocalDisk, hold_file, remove_leftovers
 from backstay.durable.hints import step_for
+from backstay.durable.os_errors import RoomRefusedError
+from backstay.durable.pacing import freed_in_steps
+from backstay.durable.room import NOTE_BYTES, grant_room
 
 UNTIL = ".until-"
 _MODE = 0o600
+_BACKUP_DATA = "runs/"
+"""Even small blobs below this folder ask for room, because there is no limit to their number."""
 _WRITE_BACK_BYTES = 16 << 20
 _FULL = (errno.ENOSPC, errno.EDQUOT)
 _DENIED = (errno.EACCES, errno.EPERM, errno.EROFS)
@@ -91,6 +96,8 @@ class LocalStore:
             try:
                 for piece in pieces(content):
                     with self._translated(name):
+                        if not size and name.startswith(_BACKUP_DATA):
+                            grant_room(descriptor, NOTE_BYTES)
                         self._disk.write(descriptor, [piece])
                     size += len(piece)
                 with self._translated(name):
@@ -111,6 +118,7 @@ class LocalStore:
         with self._translated(""):
             self._require_root()
             self._sweep(self._root)
+            grant_room(self._root, NOTE_BYTES)
             return LocalBlob(self, hold_file(self._disk, self._root, _MODE))
 
     def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
@@ -150,7 +158,8 @@ class LocalStore:
                 raise locked(self, name, until)
             try:
                 blob = _blob(name, path.lstat())
-                path.unlink()
+                with freed_in_steps(path):
+                    path.unlink()
                 self._sidecar(path).unlink(missing_ok=True)
             except OSError as problem:
                 if problem.errno not in _NOTHING_THERE and not path.is_dir():
@@ -272,6 +281,11 @@ class LocalStore:
         why, where = problem.strerror or str(problem), self.location
         what = f"cannot read or write `{name}`" if name else "cannot list the directory"
         step = step_for(problem.errno)
+        if isinstance(problem, RoomRefusedError):
+            step = "make room on this disk, or move the backups to another one, and change their `location` in backstay.toml"
+            return errors.STORAGE_FULL.error(
+                f"not enough free space in `{where}`", where=where, why=why, next_step=step
+            )
         if problem.errno in _FULL:
             return errors.STORAGE_FULL.error(what, where=where, why=why)
         if problem.errno in _DENIED:

@@ -76,6 +76,13 @@ def help_all_option(*, hidden: bool) -> click.Option:
 
 _HELP_ALL = help_all_option(hidden=True)
 
+_KILLED_BEFORE_ETCD = (
+    *("run", "archive", "backup", "snapshot", "import", "copy", "retention", "repair", "estimate"),
+    *("drill", "verify", "check", "restore", "restore-keys", "kube", "console", "keys", "get", "hashkv"),
+)
+"""The commands that read whole databases. `serve`, `cluster`, `recover` and `doctor` are missing, because they run or start a real
+etcd, which would inherit their score."""
+
 
 class Command(click.Command):
     """A command with backstay's exit statuses, options by section, and unchanged examples."""
@@ -286,6 +293,10 @@ class LazyGroup(click.Group):
             ctx.fail(f"No such command {name!r}. {unknown_command(ctx, self.path, name, self.below())}".rstrip())
         if (invocation := ctx.find_object(Invocation)) is not None:
             invocation.command = command
+        if not self.path and name in _KILLED_BEFORE_ETCD:
+            from backstay.runtime.memory import raise_oom_score
+
+            raise_oom_score()
         return name, command, args[1:]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -7,6 +7,7 @@ import signal
 from functools import partial
 
 from backstay.cli.invocation import Invocation
+from backstay.durable.pacing import full_speed
 from backstay.errors.known_values import Shell, typed_in
 from backstay.remote import deployment, diagnosis, links, lock, repairs
 from backstay.remote.recovery import encryption_keys, inspection, journal, preview, steps, tunnels
@@ -46,5 +47,8 @@ def serve_session(invocation: Invocation) -> None:
     environment = invocation.environment
     invocation.log.start("a session for --hosts", environment, verbosity=0, as_json=False)
     keep_log = partial(invocation.log.keep, host_root(environment) / SYSTEM_STATE.lstrip("/"))
-    with typed_in(Shell(hidden_from_sudo=programs_hidden_from_sudo(str(host_root(environment)).rstrip("/")))):
+    with (
+        typed_in(Shell(hidden_from_sudo=programs_hidden_from_sudo(str(host_root(environment)).rstrip("/")))),
+        full_speed(),
+    ):
         serve(Session(environment, answers, keep_log), FUNCTIONS, calls)

@@ -111,6 +111,7 @@ class Configuration:
     """The directory in which node_exporter looks for metrics."""
     push_to: str = field(default="", metadata=setting(values.pushgateway))
     """The address of a Pushgateway."""
+    scratch_dir: Path | None = field(default=None, metadata=setting(values.scratch_directory))
 
     @property
     def receivers(self) -> tuple[str, ...]:

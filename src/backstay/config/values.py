@@ -266,6 +266,12 @@ def state_directory(value: object) -> Path:
 
 
 @accepts(_PATH)
+def scratch_directory(value: object) -> Path:
+    """The directory for large temporary files."""
+    return Path(os.path.normpath(path(value, "/mnt")))
+
+
+@accepts(_PATH)
 def metrics_directory(value: object) -> Path:
     """The directory of node_exporter's textfile collector."""
     directory = path(value, "/var/lib")

@@ -11,13 +11,12 @@ matches several keys of the keyring is refused, because the owner of the wrong k
 from __future__ import annotations
 
 import contextlib
-import errno
-import os
 import re
 import shutil
 import subprocess
 import tempfile
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import field
 from typing import Any, BinaryIO, Protocol
 
@@ -172,12 +171,13 @@ class GpgRecipients:
         command = [self.program, "--batch", "--no-tty", "--quiet", "--trust-model", "always", "--compress-algo", "none"]
         for fingerprint in self.fingerprints:
             command += ["--recipient", fingerprint]
-        with tempfile.TemporaryFile() as messages:
+        with tempfile.TemporaryFile() as messages, ThreadPoolExecutor(1, "backstay-gpg") as thread:
             process = subprocess.Popen(
                 [*command, "--encrypt", "--output", "-"],
-                stdin=subprocess.PIPE, stdout=target, stderr=messages, env=dict(self.environment),
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=messages, env=dict(self.environment),
             )  # fmt: skip
             assert process.stdin is not None
+            copying = thread.submit(_copy_output, process, target)
             try:
                 with contextlib.suppress(BrokenPipeError):  # the message of gpg is raised below
                     while chunk := source.read(_CHUNK_BYTES):
@@ -190,12 +190,18 @@ class GpgRecipients:
                 with contextlib.suppress(BrokenPipeError):
                     process.stdin.close()
                 status = process.wait()
+            copying.result()
             if status:
                 messages.seek(0)
                 why = messages.read(2000).decode(errors="replace").strip() or f"gpg ended with status {status}"
-                if os.strerror(errno.ENOSPC) in why:
-                    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
                 raise errors.ENCRYPTION_FAILED.error("cannot encrypt with gpg", where=self.program, why=why)
+
+
+def _copy_output(process: subprocess.Popen[bytes], target: BinaryIO) -> None:
+    """gpg does not write to `target` itself, because it would not ask for room. After an error, the closed pipe ends gpg."""
+    assert process.stdout is not None
+    with process.stdout as output:
+        shutil.copyfileobj(output, target, _CHUNK_BYTES)
 
 
 def _age_recipient(text: str) -> Any:

@@ -10,6 +10,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from backstay import errors
 from backstay.backups.agent.alerts import read_etcd_health, sent_alerts
 from backstay.backups.agent.due import Triggers
 from backstay.backups.agent.journal import RunMemory
@@ -36,6 +37,7 @@ from backstay.daemon.base_run import BaseRun
 from backstay.daemon.etcd_watch import EtcdWatch
 from backstay.daemon.options import RunOptions, RunResult
 from backstay.daemon.verdict import RunVerdict
+from backstay.durable.room import MOVE_SCRATCH
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required
@@ -101,7 +103,9 @@ class AgentRun(BaseRun):
         # From here on, a killed run has made its backups, and is a trouble of the checks.
         self._alerts.expect_maintenance(report)
         self._journal.end_attempt(self.role)
-        maintained = maintain_own(self._promise, _repositories(self._copies_with_drill()), report, self._clock)
+        maintained = maintain_own(
+            self._promise, _repositories(self._copies_with_drill(self._note_restore)), report, self._clock
+        )
         self._save_memory(maintained.memory, before=report.memory)
         return maintained
 
@@ -212,11 +216,25 @@ class AgentRun(BaseRun):
         progress = self._reporter.watch()
         is_named = self._options.connection.names_etcd
         with read_cluster(options, tools.spill, clock=tools.clock, progress=progress, is_named=is_named) as source:
-            if self._options.is_test:
-                from backstay.backups.agent.restore_test import restore_as_test
-
-                self._restored = restore_as_test(source, tools)
+            if self._options.is_test and not self._will_drill():
+                self._test_restore(source)
             yield source
+
+    def _will_drill(self) -> bool:
+        return self._promise.maintains and any(copy.tools.drill for copy in _repositories(self._copies_with_drill()))
+
+    def _test_restore(self, source: ReadCluster) -> None:
+        from backstay.backups.agent.restore_test import restore_as_test
+
+        try:
+            self._note_restore(restore_as_test(source, self._wiring.tools))
+        except (errors.TargetFull, errors.StorageFull) as problem:  # that must not cost the backup
+            self._reporter.warn(f"no restore was tested: {problem}; {MOVE_SCRATCH}", code=errors.TARGET_FULL.code)
+            self._has_warned = True
+
+    def _note_restore(self, restored: RestoredPoint) -> None:
+        if self._options.is_test:
+            self._restored = restored
 
     def _read_heartbeats(self, copies: Iterable[str]) -> None:
         """Learn which alerts the other hosts have sent."""

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import os
 from abc import ABC, abstractmethod
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -28,20 +27,20 @@ from backstay.backups.archive.status_files import ArchiveReport
 from backstay.backups.deploy.deployment import metrics_name
 from backstay.backups.restore.drill import DrillReport
 from backstay.backups.restore.drill_backup import drill_point
+from backstay.backups.restore.restore import RestoredPoint
 from backstay.backups.restore.verify import Drill
 from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of
 from backstay.daemon.alerts import Alerts
 from backstay.daemon.options import RunOptions
 from backstay.daemon.signing_keys import signing_keys
-from backstay.durable import LocalDisk, remove_leftovers
-from backstay.durable.state_directory import StateDirectory
+from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.etcd_program import etcd_for_drills
+from backstay.resolve.host_cleanup import clean_host
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
-from backstay.resolve.secured_history import remove_expired
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.signals import Terminated
 from backstay.telemetry import Reporter
@@ -151,18 +150,16 @@ class BaseRun(ABC):
         self.publish_metrics()
 
     def _remove_leftovers(self) -> None:
-        with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
-            remove_leftovers(self._wiring.tools.spill)
-        remove_expired(StateDirectory(self._state).kube_restore)
+        clean_host(self._access, self._wiring.tools.spill)
 
     @functools.cached_property
     def _wiring(self) -> Wiring:
         keys = signing_keys(self._options.signing_keys, self._access.environment)
         return replace(Wiring.of(self._access, self._reporter, self._options.scratch), keys=keys)
 
-    def _copies_with_drill(self) -> list[ConfiguredCopy]:
+    def _copies_with_drill(self, on_restored: Callable[[RestoredPoint], None] = lambda _: None) -> list[ConfiguredCopy]:
         tools = self._wiring.tools
-        drill = _drill_with(self._options.etcd, self._cluster, self._access, tools)
+        drill = _drill_with(self._options.etcd, self._cluster, self._access, tools, on_restored)
         return replace(self._wiring, tools=replace(tools, drill=drill)).copies(self._cluster, self._promise)
 
     def _save_memory(self, memory: RunMemory, before: RunMemory) -> None:
@@ -200,7 +197,9 @@ class BaseRun(ABC):
             self._has_warned = True
 
 
-def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tools) -> Drill | None:
+def _drill_with(
+    etcd: Path | None, cluster: Cluster, access: Access, tools: Tools, on_restored: Callable[[RestoredPoint], None]
+) -> Drill | None:
     """The function that drills a backup with a real etcd; None if no etcd program was found.
 
     If the program `etcd` does not work, the drill fails.
@@ -221,4 +220,5 @@ def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tool
         progress=tools.progress,
         state_directory=access.state_directory,
         served=served,
+        on_restored=on_restored,
     )

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
-import shutil
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -17,7 +16,16 @@ from itertools import zip_longest
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable import Disk, DurableFile, copy_access, hold_file, remove_leftovers, replaced_file, translated
+from backstay.durable import (
+    Disk,
+    DurableFile,
+    copy_access,
+    hold_file,
+    remove_leftovers,
+    replaced_file,
+    require_room,
+    translated,
+)
 from backstay.formats.bbolt import Database, build, open_database
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.opened.mapped_files import MappedFile
@@ -60,11 +68,8 @@ def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
     with translated(path):
         path = replaced_file(path)
     with _locked(path) as old, open_file(path) as store, translated(path):
-        if shutil.disk_usage(path.parent).free < store.database.data_size:
-            raise errors.TARGET_FULL.error(
-                "not enough free space for a defragmented copy of the database", where=str(path.parent),
-                next_step=f"free up space until {store.database.data_size} bytes are available; the database was not changed",
-            )  # fmt: skip
+        step = "make room on this disk; the database was not changed"
+        require_room(path.parent, store.database.data_size, "a defragmented copy of the database", next_step=step)
         remove_leftovers(path.parent)
         held = hold_file(disk, path.parent, old.st_mode & 0o777, name=path.name)
         try:

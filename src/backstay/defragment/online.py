@@ -10,16 +10,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.start_timeouts import WITHOUT_LEADER
 from backstay.defragment.plan import Round, Turn, round_of
+from backstay.durable import require_room
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import AlarmType, Member
 from backstay.etcd.messages.transactions import Compare, Operation
 from backstay.etcd.recipes.session import Session
+from backstay.host.discovery import discover
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, retry
 
@@ -114,6 +117,16 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragm
     raise _unfinished(turn, "the member has finished, but does not answer reads")
 
 
+def _require_room(options: ConnectionOptions, turn: Turn, clock: Clock, root: Path) -> None:
+    """etcd writes a copy of its database, and may end if that fills the disk. The disks of other hosts are unknown."""
+    host = discover(root, endpoints=(str(turn.endpoint),))
+    if host.is_selected and host.chosen is not None and host.chosen.data_dir is not None:
+        with Client(options.only(turn.endpoint), clock=clock) as client:
+            in_use = client.maintenance.status().database_in_use_bytes
+        what = f"the copy that {turn.name} makes of its database"
+        require_room(host.chosen.data_dir, in_use, what, next_step="make room on this disk first")
+
+
 def _wait_for_all(options: ConnectionOptions, clock: Clock) -> None:
     """Wait until all members are healthy. The member that was just defragmented may have to catch up."""
     retry(
@@ -151,14 +164,25 @@ def disarm(options: ConnectionOptions, clock: Clock) -> int:
 
 
 def run_round(
-    options: ConnectionOptions, planned: Round, clock: Clock, *, compacts: bool, report: Callable[[Defragmented], None]
+    options: ConnectionOptions,
+    planned: Round,
+    clock: Clock,
+    *,
+    compacts: bool,
+    report: Callable[[Defragmented], None],
+    root: Path | None = None,
 ) -> int:
-    """Defragment all members, and call `report` after each. Returns how many alarms were disarmed. Raises `CLUSTER_BUSY`."""
+    """Defragment all members, and call `report` after each. Returns how many alarms were disarmed.
+
+    `root` is that of this host, whose members must have room. Raises `CLUSTER_BUSY`, and `TARGET_FULL`.
+    """
     with _alone(options, clock, can_write=not planned.has_no_space):
         if compacts:
             require_permission(options, planned, clock)
             compact(options, planned.revision, clock)
         for turn in planned.turns:
+            if root is not None and not planned.has_no_space:  # with that alarm, all writes fail already
+                _require_room(options, turn, clock, root)
             report(take_turn(options, planned, turn, clock))
         return disarm(options, clock) if planned.has_no_space else 0
 

@@ -12,7 +12,10 @@ the same target at once, the first one to finish succeeds, and the others get an
     state_directory         the paths in the state directory of a host
     os_errors               turns errors of the operating system into declared errors
     unsupported_operations  warns if a file system does not support a step
-    free_space              checks for free space before writing
+    room                    grants room to every writer; `etcd_disks` and `eviction` find the limits
+    free_space              asks for room before long work
+    pacing                  writes and deletes in small steps on etcd's disk
+    nameless_file           temporary files that no kill leaves behind
     scratch                 the directory for large temporary files
     writeback               syncs a large file while it is written
 """

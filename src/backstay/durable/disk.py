@@ -12,6 +12,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
 
+from backstay.durable.pacing import STEP_BYTES, freed_in_steps, is_paced
+from backstay.durable.room import NOTE_BYTES, grant_room
 from backstay.durable.unsupported_operations import UNSUPPORTED, lacks
 
 Buffers = Sequence[bytes | bytearray | memoryview]
@@ -68,7 +70,10 @@ _OWNED_BY_OTHERS = frozenset({errno.EPERM, errno.EACCES})
 
 
 class LocalDisk:
-    """The machine's own file systems. If a file system does not support a step, the step is skipped, with a warning."""
+    """The machine's own file systems. If a file system does not support a step, the step is skipped, with a warning.
+
+    A growing file asks for its room step by step, and is paced on etcd's disk.
+    """
 
     def create(self, path: Path, mode: int) -> int:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
@@ -77,15 +82,16 @@ class LocalDisk:
         return descriptor
 
     def write(self, descriptor: int, buffers: Buffers) -> None:
-        batch: list[bytes | bytearray | memoryview] = []
-        size = 0
-        for piece in _pieces(buffers):
-            if size + len(piece) > _PIECE_BYTES or len(batch) == _MOST_BUFFERS:
-                _write_fully(descriptor, batch)
-                batch, size = [], 0
-            batch.append(piece)
-            size += len(piece)
-        _write_fully(descriptor, batch)
+        position = os.lseek(descriptor, 0, os.SEEK_CUR)
+        for batch, size in _batches(buffers):
+            end = position + size
+            is_next_step = position // STEP_BYTES < end // STEP_BYTES
+            if is_next_step or position <= NOTE_BYTES < end:
+                grant_room(descriptor, size + STEP_BYTES)
+            _write_fully(descriptor, batch)
+            if is_next_step and is_paced(descriptor):
+                _sync(descriptor)
+            position = end
 
     def write_at(self, descriptor: int, data: bytes, offset: int) -> None:
         view = memoryview(data)
@@ -94,8 +100,7 @@ class LocalDisk:
             view, offset = view[written:], offset + written
 
     def sync(self, descriptor: int) -> None:
-        with _optional(descriptor, f"sync files, {_LOSS}"):
-            os.fsync(descriptor)
+        _sync(descriptor)
 
     def make_directory(self, path: Path, mode: int) -> None:
         path.mkdir(mode=mode)
@@ -119,7 +124,8 @@ class LocalDisk:
             os.unlink(temporary)
 
     def replace(self, temporary: Path, final: Path) -> None:
-        os.replace(temporary, final)
+        with freed_in_steps(final):
+            os.replace(temporary, final)
 
     def sync_directory(self, path: Path) -> None:
         try:
@@ -134,6 +140,17 @@ class LocalDisk:
             os.close(descriptor)
 
 
+def write_at_once(descriptor: int, buffers: Buffers) -> None:
+    """Append `buffers` without asking for room, and without pacing. This is for the store, which is the etcd of its disk."""
+    for batch, _ in _batches(buffers):
+        _write_fully(descriptor, batch)
+
+
+def _sync(descriptor: int) -> None:
+    with _optional(descriptor, f"sync files, {_LOSS}"):
+        os.fsync(descriptor)
+
+
 @contextlib.contextmanager
 def _optional(target: Path | int, what: str, also: frozenset[int] = frozenset()) -> Iterator[None]:
     """Skip the step in the block, with a warning, if the file system does not support it. `also` has more errors that show this."""
@@ -143,6 +160,20 @@ def _optional(target: Path | int, what: str, also: frozenset[int] = frozenset())
         if problem.errno not in UNSUPPORTED | also:
             raise
         lacks(target, what)
+
+
+def _batches(buffers: Buffers) -> Iterator[tuple[list[bytes | bytearray | memoryview], int]]:
+    """The pieces for each system call, and their size."""
+    batch: list[bytes | bytearray | memoryview] = []
+    size = 0
+    for piece in _pieces(buffers):
+        if size + len(piece) > _PIECE_BYTES or len(batch) == _MOST_BUFFERS:
+            yield batch, size
+            batch = []
+            size = 0
+        batch.append(piece)
+        size += len(piece)
+    yield batch, size
 
 
 def _pieces(buffers: Buffers) -> Iterator[bytes | bytearray | memoryview]:

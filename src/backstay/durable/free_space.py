@@ -8,7 +8,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable.temporary import leftover_bytes
+from backstay.durable.os_errors import RoomRefusedError
+from backstay.durable.room import grant_room
+from backstay.durable.temporary import is_temporary, leftover_bytes
 from backstay.text.values import size_text
 
 
@@ -31,10 +33,11 @@ def require_room(
     largest_file_bytes: int = 0,
     next_step: str = "",
     count_free: FreeBytes | None = None,
+    can_wait: bool = False,
 ) -> int | None:
     """Raise `TARGET_FULL` if `directory`, or its nearest existing parent, has no space for `needed_bytes` of `what`.
 
-    It also raises if this process may not write a file of `largest_file_bytes`. `next_step` is the next step in the error.
+    It also raises if `grant_room` refuses, or if this process may not write a file of `largest_file_bytes`.
     Returns the free space; None if unknown. Leftovers of killed runs count as free space, because the next write removes them.
     """
     existing = next(ancestor for ancestor in (directory.absolute(), *directory.absolute().parents) if ancestor.is_dir())
@@ -42,14 +45,20 @@ def require_room(
         free = (count_free or free_bytes)(existing)
     except OSError:
         return None  # writing will report the problem
+    leftovers = leftover_bytes(existing)
+    why = ""
     if free is not None:
-        free += leftover_bytes(existing)
-    if free is not None and free < needed_bytes:
+        free += leftovers
+        if free < needed_bytes:
+            why = f"{size_text(needed_bytes)} are needed, and {size_text(free)} are free"
+    try:
+        grant_room(existing, needed_bytes - leftovers, can_wait=can_wait)
+    except RoomRefusedError as refusal:
+        why = str(refusal.strerror)
+    if why:
+        shown = next(ancestor for ancestor in (existing, *existing.parents) if not is_temporary(ancestor))
         raise errors.TARGET_FULL.error(
-            f"not enough free space in `{existing}` for {what}",
-            where=str(existing),
-            why=f"{size_text(needed_bytes)} are needed, and {size_text(free)} are free",
-            next_step=next_step,
+            f"not enough free space in `{shown}` for {what}", where=str(shown), why=why, next_step=next_step
         )
     limit = resource.getrlimit(resource.RLIMIT_FSIZE)[0]
     if limit != resource.RLIM_INFINITY and limit < largest_file_bytes:

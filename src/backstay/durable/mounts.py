@@ -1,13 +1,19 @@
-"""Finds a disk or share that should be mounted above a path, but is not.
+"""Finds the mount of a file, and a disk or share that should be mounted above a path, but is not.
 
-Without this check, a new repository would be created on the system disk, below the empty mount point.
+Without the second check, a new repository would be created on the system disk, below the empty mount point.
 """
 
 from __future__ import annotations
 
+import functools
 import os
 import re
+import time
 from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.errors.suggest import ROUTINE, suggest
 
 FSTAB = Path("/etc/fstab")
 _SHARES = ("nfs", "cifs", "smb", "ceph", "glusterfs", "fuse", "sshfs", "autofs")
@@ -16,12 +22,65 @@ _MOUNTS = Path("/proc/self/mounts")
 _SERVER = re.compile(r"//(?P<smb>[^/]+)|(?:[^@/]+@)?(?P<nfs>[^/]+):")
 
 
+class Mount(NamedTuple):
+    """A mounted file system. `source_path` is the directory or file of it that is mounted."""
+
+    device: int
+    file_system: str
+    source_path: str
+
+
+def mount_of(target: Path | int) -> Mount | None:
+    """The mount of a path or a file descriptor; None if unknown. Unlike `stat`, it gives all subvolumes of btrfs one device."""
+    if not hasattr(os, "O_PATH"):
+        return None
+    try:
+        descriptor = os.open(target if isinstance(target, Path) else f"/proc/self/fd/{target}", os.O_PATH)
+    except OSError:
+        return None
+    try:
+        words = Path(f"/proc/self/fdinfo/{descriptor}").read_text("ascii").split()
+        return _mounts(int(time.monotonic())).get(words[words.index("mnt_id:") + 1])
+    except (OSError, ValueError):
+        return None
+    finally:
+        os.close(descriptor)
+
+
+@functools.lru_cache(maxsize=1)
+def _mounts(_second: int) -> dict[str, Mount]:
+    """The mounts by their ids. A node has thousands, so they are read at most once a second."""
+    return {
+        row[0]: Mount(
+            device=os.makedev(*map(int, row[2].split(":"))),
+            file_system=row[row.index("-") + 1],
+            source_path=_plain(row[3]),
+        )
+        for row in _rows(_MOUNTED)
+    }
+
+
 def unmounted(path: str | Path, table: Path = FSTAB) -> str:
     """The mount point above `path`, or `path` itself, that `table` lists and at which nothing is mounted; otherwise empty."""
     points = {_plain(row[1]) for row in _rows(table)}
     absolute = Path(os.path.abspath(path))
     above = next((str(ancestor) for ancestor in (absolute, *absolute.parents) if str(ancestor) in points), "/")
     return "" if above == "/" or _is_mounted(above) else above
+
+
+def require_mounted(path: str | Path, consequence: str = "the backup would be stored") -> None:
+    """Raise `STORAGE_ABSENT` if /etc/fstab has a disk or share for `path` that is not mounted."""
+    if point := unmounted(path) or unmounted(os.path.realpath(path)):
+        why, step = not_mounted(point)
+        raise errors.STORAGE_ABSENT.error(
+            f"`{point}` is not mounted, so {consequence} on the system disk", where=str(path), why=why, next_step=step
+        )
+
+
+def not_mounted(point: str) -> tuple[str, str]:
+    """The reason and the next step for a mount point at which nothing is mounted."""
+    why = f"/etc/fstab has a disk or share for `{point}`, but it is not mounted"
+    return why, f"mount it first: `{suggest(ROUTINE, 'mount {}', point)}`"
 
 
 def share_mount_points(table: Path = FSTAB) -> frozenset[str]:

@@ -14,6 +14,10 @@ from backstay.errors.suggest import ROUTINE, suggest
 from backstay.text.values import size_text
 
 
+class RoomRefusedError(OSError):
+    """The room that is left belongs to etcd or to the kubelet. Writers treat this like a full disk."""
+
+
 def refuse_occupied(target: Path) -> None:
     """Raise `TARGET_EXISTS` unless `target` is absent or an empty directory."""
     if not os.path.lexists(target):
@@ -52,6 +56,9 @@ def target_error(problem: OSError, target: Path, *, needed_bytes: int = 0) -> er
     """The declared error for an `OSError` while writing `target`; for a full disk it includes `needed_bytes`."""
     why = problem.strerror or str(problem)
     where, step = str(problem.filename or target), step_for(problem.errno)
+    if isinstance(problem, RoomRefusedError):
+        step = "make room on this disk, or use another one; `scratch_dir` in backstay.toml, or TMPDIR, moves temporary files"
+        return errors.TARGET_FULL.error(f"not enough free space for `{target}`", where=where, why=why, next_step=step)
     if problem.errno in (errno.ENOSPC, errno.EDQUOT):
         why += f"; it needs at least {size_text(needed_bytes)}" if needed_bytes else ""
         return errors.TARGET_FULL.error(f"cannot write `{target}`: no space left", where=where, why=why)

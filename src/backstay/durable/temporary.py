@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from backstay.durable.disk import Disk, LocalDisk
 from backstay.durable.os_errors import translated
+from backstay.durable.pacing import freed_in_steps
 from backstay.runtime.child_processes import environment_for, removal_command
 from backstay.runtime.clock import boot_id
 
@@ -53,7 +54,7 @@ def hold_file(disk: Disk, directory: Path, mode: int, *, name: str = "") -> Held
         path = _fresh(directory, name)
         descriptor = disk.create(path, mode)
         _lock(descriptor)
-        if os.fstat(descriptor).st_nlink:
+        if os.path.lexists(path):
             return Held(path, descriptor)
         os.close(descriptor)  # another process removed it as a leftover before it was locked
 
@@ -96,9 +97,18 @@ def _remove(path: Path) -> None:
             # Rename the directory first. If its process still runs, that process cannot publish a half-removed directory.
             doomed = _fresh(path.parent, path.name.rpartition(_MARK)[0])
             path.rename(doomed)
-            shutil.rmtree(doomed, ignore_errors=True)
+            _remove_tree(doomed)
         else:
             path.unlink()
+
+
+def _remove_tree(directory: Path) -> None:
+    with contextlib.ExitStack() as freeing:
+        for parent, _, names in os.walk(directory):
+            for file in (Path(parent, name) for name in names):
+                if not os.path.islink(file):
+                    freeing.enter_context(freed_in_steps(file))
+        shutil.rmtree(directory, ignore_errors=True)
 
 
 def leftover_bytes(directory: Path) -> int:
@@ -196,7 +206,7 @@ def scratch_directory(parent: Path, *, in_clear: bool = False) -> Iterator[Path]
         remover = _remover(held.path) if in_clear else None
         yield held.path
     finally:
-        shutil.rmtree(held.path, ignore_errors=True)
+        _remove_tree(held.path)
         os.close(held.descriptor)
         if remover is not None:
             remover.communicate()

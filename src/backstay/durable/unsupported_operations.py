@@ -33,5 +33,10 @@ def lacks(target: Path | int, what: str) -> None:
         return
     _known.add(device)
     where = target if isinstance(target, Path) else os.path.dirname(os.readlink(f"/proc/self/fd/{target}"))
+    warn(f"the file system of `{where}` cannot {what}")
+
+
+def warn(sentence: str) -> None:
+    """Tell the user about a file system."""
     for report in _reporters:
-        report(f"the file system of `{where}` cannot {what}")
+        report(sentence)

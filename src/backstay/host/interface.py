@@ -108,6 +108,8 @@ class DiskSpace:
     inodes_total: int
     inodes_available: int
     is_read_only: bool
+    eviction_limit: int = 0
+    """With less free space, the kubelet evicts pods. 0 if no kubelet watches this file system."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from pathlib import Path, PurePath
 
 from backstay import errors
+from backstay.durable.eviction import eviction_limit
 from backstay.host import procfs
 from backstay.host.containers import Crictl
 from backstay.host.interface import (
@@ -140,6 +141,7 @@ class LocalHost:
             inodes_total=found.f_files,
             inodes_available=found.f_favail,
             is_read_only=bool(found.f_flag & os.ST_RDONLY),
+            eviction_limit=eviction_limit(existing, found.f_blocks * found.f_frsize, self.root),
         )
 
     def silent_mounts(self) -> tuple[Mount, ...]:

@@ -7,14 +7,13 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
-from backstay.durable import translated
+from backstay.durable import require_room, translated
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster.launcher import Supervisor, find_supervisor, start_supervisor, stop_supervisor
@@ -334,12 +333,5 @@ def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
 
 def refuse_full_disk(labs_dir: LabsDirectory, needed: int = NEEDED_BYTES) -> None:
     """Raise `TARGET_FULL` if the disk has less free space than a lab needs."""
-    existing = next(ancestor for ancestor in (labs_dir.directory, *labs_dir.directory.parents) if ancestor.exists())
-    free = shutil.disk_usage(existing).free
-    if free < needed:
-        raise errors.TARGET_FULL.error(
-            f"a lab needs {needed >> 20} MiB of free disk space",
-            where=str(existing),
-            why=f"{free >> 20} MiB are free",
-            next_step="free some space; `backstay lab clean` removes the directories of labs, but keeps progress and notes",
-        )
+    step = "free some space; `backstay lab clean` removes the directories of labs, but keeps progress and notes"
+    require_room(labs_dir.directory, needed, "a lab", next_step=step)

@@ -13,6 +13,8 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk, make_directories, translated
+from backstay.durable.pacing import full_speed
+from backstay.durable.room import using_reserve
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.recover.journal_lines import DIRECTORY, MODE
@@ -26,6 +28,7 @@ ADMINISTRATOR = f"{HOSTS_DIRECTORY}/administrator"
 def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[Path]:
     """Lock the directory of this host's recoveries, and yield it. Raises `RECOVERY_UNFINISHED` if another command works here.
 
+    Only a confirmed recovery or repair takes this lock, so its writes yield to no etcd.
     With `has_driver`, the caller is a part of the command that holds `ADMINISTRATOR`.
     """
     directory = host.path(DIRECTORY)
@@ -43,7 +46,8 @@ def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[P
             ) from None
         if not has_driver:
             refuse_other_administrator(host)
-        yield directory
+        with using_reserve(), full_speed():
+            yield directory
     finally:
         os.close(descriptor)
 

@@ -8,15 +8,14 @@ in clear text.
 from __future__ import annotations
 
 import heapq
-import tempfile
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 from typing import IO, Any, Generic, NamedTuple, Self, TypeVar
 
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass, SealReader, SealWriter, decode_header
 from backstay.durable import translated
+from backstay.durable.nameless_file import NamelessFile
 from backstay.repository.compression import pack, unpack
 from backstay.repository.records import StoredRecord
 from backstay.repository.run.rows import decode_rows, encode_rows
@@ -87,8 +86,7 @@ class Sorter(Generic[Item]):
     ) -> None:
         self._held.clear()
         if self._file is not None:
-            with suppress(OSError):  # closing flushes again, and fails again if the disk is full
-                self._file.close()
+            self._file.close()
 
     def add(self, item: Item) -> None:
         """Add one item."""
@@ -108,7 +106,7 @@ class Sorter(Generic[Item]):
         written = self._file.tell() if self._file is not None else 0
         with translated(self._spill, needed_bytes=written + self._held_bytes):
             if self._file is None:
-                self._file = tempfile.TemporaryFile(dir=self._spill)  # noqa: SIM115 - leaving the sorter closes it
+                self._file = NamelessFile(self._spill)
             self._held.sort(key=self._order)
             # While the parts are merged, one frame of each is in memory. So the frames must be small.
             frame_bytes = min(_FRAME_BYTES, self._part_bytes // _FRAMES)

@@ -63,6 +63,7 @@ def deployment_from(
         interval=promise.interval,
         schedule=str(schedule or ""),
         maintains=chosen.maintain,
+        scratch=PurePosixPath(configuration.scratch_dir) if configuration.scratch_dir else None,
         shares=share_mount_points(),
         service_namespace=service_namespace(chosen.endpoints),
         tls_files=(str(chosen.cacert or ""), str(chosen.cert or ""), str(chosen.key or "")),

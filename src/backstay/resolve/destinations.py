@@ -38,9 +38,8 @@ from backstay.repository.record.entries import Promise, RepositoryRpo
 from backstay.repository.repository import Documents, Repository
 from backstay.repository.retention.break_holds import LossFinding
 from backstay.resolve.accepted_loss import give_up, noted_on_host
-from backstay.resolve.hints import require_mounted
 from backstay.resolve.identities import with_recipient_files
-from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
+from backstay.resolve.repositories import Access, opened_destination, opened_repository, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import ThreadedWorkers
@@ -117,7 +116,7 @@ class Wiring:
                 return Sealing(compress=True, recipients=recipients)
 
             def opened_place() -> AbstractContextManager[Destination]:
-                return self._open_destination(entry.location, retry_policy)
+                return opened_plain_destination(entry.location, self.access, retry_policy)
 
             return PlainCopy(
                 name=entry.name,
@@ -198,16 +197,19 @@ class Wiring:
             accepted.update(notes if isinstance(notes, list) else ())
         return accepted
 
-    @contextmanager
-    def _open_destination(self, location: str, retry_policy: RetryPolicy) -> Iterator[Destination]:
-        where = parse_location(location)
-        require_mounted(location, "the backup would be stored")
-        with opened_store(location, self.access, retry_policy) as store:
-            yield Destination(store, Path(where.path) if where.scheme == "file" else None)
-
     def _state_of(self, repository: Repository) -> WriterState:
         trusted = (key for key in self.keys if repository.trust.writer(key.public) is not None)
         return state_of(self.access, repository, next(trusted, None))
+
+
+@contextmanager
+def opened_plain_destination(
+    location: str, access: Access, retry_policy: RetryPolicy | None = None
+) -> Iterator[Destination]:
+    """The directory or bucket for the plain backups of `run` or `snapshot rotate`. Raises as `opened_destination` does."""
+    where = parse_location(location)
+    with opened_destination(location, access, retry_policy) as store:
+        yield Destination(store, Path(where.path) if where.scheme == "file" else None)
 
 
 def promised_to(cluster: Cluster, times: float = 1) -> Promised:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs import parse_location
-from backstay.durable.mounts import unmounted
+from backstay.durable.mounts import not_mounted, unmounted
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.repository.object_names import DESCRIPTION
@@ -38,18 +38,6 @@ class TriedKeys(NamedTuple):
     has_asked: bool  # an identity from a passphrase or a key service
 
 
-def require_mounted(location: str, consequence: str) -> None:
-    """Raise `STORAGE_ABSENT` if /etc/fstab has a disk or share for `location` that is not mounted."""
-    where = parse_location(location)
-    if where.scheme == "file" and (point := unmounted(where.path)):
-        from backstay.blobs.hints import not_mounted
-
-        why, step = not_mounted(point)
-        raise errors.STORAGE_ABSENT.error(
-            f"`{point}` is not mounted, so {consequence} on the system disk", where=location, why=why, next_step=step
-        )
-
-
 def explain_location(problem: errors.BackstayError, location: str, *, may_be_new: bool) -> None:
     """Complete the error about a location without a repository.
 
@@ -66,8 +54,6 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
             "; if it is on a disk or share, mount that" if where.scheme == "file" else ""
         )
     if where.scheme == "file" and (point := unmounted(where.path)):
-        from backstay.blobs.hints import not_mounted
-
         problem.why, problem.next_step = not_mounted(point)
     elif meant := _nearby_repository(location):
         problem.next_step = f"name `{meant}` if you mean that repository; otherwise {problem.next_step}"

@@ -16,10 +16,10 @@ from backstay.blobs.capability_probe import STORE_KEEPS_OBJECTS
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.crypto.key_slots import AgeIdentity, identity_of
 from backstay.durable import LocalDisk, write_durable
+from backstay.durable.mounts import require_mounted
 from backstay.errors.findings import Severity
 from backstay.repository.repository import open_repository
-from backstay.resolve.hints import require_mounted
-from backstay.resolve.repositories import Access, opened_store, state_of
+from backstay.resolve.repositories import Access, opened_destination, opened_store, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 
@@ -86,7 +86,7 @@ def make_repository(
 ) -> Founded:
     """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created."""
     _make_directory(location, access, reporter)
-    with opened_store(location, access) as store:
+    with opened_destination(location, access) as store:
 
         def keep_all(made: Founded) -> None:
             keep(made, init.recovery_kit(made, store.location))
@@ -112,7 +112,7 @@ def make_repository(
 def _prepare_storage(location: str, options: InitOptions, access: Access, reporter: Reporter) -> None:
     """Raise the error that `make_repository` would raise for this storage. Creates nothing but its directory."""
     _make_directory(location, access, reporter)
-    with opened_store(location, access) as store:
+    with opened_destination(location, access) as store:
         init.require_usable(store, options, SystemClock(), random.Random())
 
 
@@ -128,7 +128,8 @@ def _make_directory(location: str, access: Access, reporter: Reporter) -> None:
     if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.environment):
         reporter.note(f"created the directory {parsed}")
     path = Path(parsed.path)
-    require_mounted(location, "the repository would be created")
+    if parsed.scheme == "file":
+        require_mounted(path, "the repository would be created")
     if parsed.scheme == "file" and not path.exists() and path.parent.is_dir():
         path.mkdir(mode=0o700)
         reporter.note(f"created the directory {path}")

@@ -24,7 +24,7 @@ from backstay.repository.retention.break_holds import break_findings
 from backstay.resolve.breaks import name_of
 from backstay.resolve.inherited_backup import release_continued
 from backstay.resolve.manual_backup import BackupRequest, ManualBackup
-from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
+from backstay.resolve.repositories import Access, opened_destination, opened_repository, state_of
 from backstay.resolve.repository_names import configured_cluster
 from backstay.resolve.repository_repair import PlannedRepair
 from backstay.runtime.clock import SystemClock
@@ -88,7 +88,7 @@ class Repair:
             require_maintainer(self._planned.repository, key)
         if plan.loses_data:
             confirm_losses()
-        with opened_store(self._request.location, self._access) as store:
+        with opened_destination(self._request.location, self._access) as store:
             replace_files(store, plan, self._progress)
             if key is not None:
                 repository = open_repository(store, (), roots=self._planned.repository.description.root)

@@ -193,10 +193,23 @@ class Access:
         )
 
     def scratch(self, given: Path | None = None) -> Path:
-        """The directory for temporary files: `given`, or the usual one."""
+        """The directory for temporary files: `given`, the configured one, or the usual one. A missing disk stops no backup."""
         from backstay.durable import scratch_place
+        from backstay.durable.unsupported_operations import warn
 
-        return given or scratch_place(self.environment)
+        if given is not None:
+            return given
+        configuration = self.find_configuration()
+        if configuration is None or configuration.scratch_dir is None:
+            return scratch_place(self.environment)
+        if os.path.isdir(configuration.scratch_dir) and os.access(configuration.scratch_dir, os.W_OK):
+            return configuration.scratch_dir
+        usual = scratch_place(self.environment)
+        warn(
+            f"cannot write to `{configuration.scratch_dir}` (`scratch_dir` in backstay.toml), so `{usual}` is used; "
+            "create or mount that directory, and deploy again"
+        )
+        return usual
 
     def services(self, location: str) -> KeyServices:
         """The key services of the repository at `location`."""
@@ -243,6 +256,21 @@ def opened_store(
         if where.scheme != "file":
             store = RetryingStore(store, SystemClock(), random.Random(), retry_policy or RetryPolicy())
         yield ReadOnlyStore(store) if read_only else store
+
+
+def opened_destination(
+    location: str, access: Access, retry_policy: RetryPolicy | None = None
+) -> AbstractContextManager[BlobStore]:
+    """The store into which a command puts backups, although it may be empty. Raises `STORAGE_ABSENT` if its disk is not mounted.
+
+    `opened_repository` needs no such check, because an empty mount point has no repository.
+    """
+    from backstay.blobs import parse_location
+    from backstay.durable.mounts import require_mounted
+
+    if (where := parse_location(location)).scheme == "file":
+        require_mounted(where.path)
+    return opened_store(location, access, retry_policy)
 
 
 @contextmanager

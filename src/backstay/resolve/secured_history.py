@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.durable import LocalDisk, make_directories, translated, write_durable
+from backstay.durable import LocalDisk, make_directories, require_room, translated, write_durable
 from backstay.durable.state_directory import KUBE_RESTORE
 from backstay.runtime import machine
 from backstay.snapshot.opened import Unpacking
@@ -36,6 +36,8 @@ def store_secured(snapshot: Path, directory: Path, time: datetime) -> Path:
     file, disk = directory / f"etcd-{time:%Y%m%dT%H%M%S.%fZ}.db.age", LocalDisk()
     with translated(directory):
         make_directories(disk, directory, 0o700)
+    step = "make room on this disk, or choose a state directory on another one with --state-dir"
+    require_room(directory, snapshot.stat().st_size, "a snapshot of etcd's history", next_step=step)
     with durable_file(disk, file) as written, snapshot.open("rb") as plain, written.path.open("wb") as target:
         recipients.encrypt(plain, target)
     return file

@@ -22,6 +22,9 @@ STOP_SECONDS = 30.0
 
 def _run(command: list[str]) -> int:
     """Run the program and return its status. When the standard input is closed, the program gets SIGTERM, and later SIGKILL."""
+    # The program is the etcd of a drill. It is as large as the real one, and the kernel must kill it first.
+    with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w", encoding="ascii") as score:
+        score.write("1000")
     program = subprocess.Popen(command, stdin=subprocess.DEVNULL)
 
     def end_with_parent() -> None:

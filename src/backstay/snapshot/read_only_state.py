@@ -8,13 +8,13 @@ not be older than the newest compaction.
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Iterable, Iterator
 from itertools import takewhile
 from typing import BinaryIO, cast
 
 from backstay import errors
 from backstay.durable import scratch_place
+from backstay.durable.nameless_file import NamelessFile
 from backstay.errors import FormatError
 from backstay.formats import bbolt, schema
 from backstay.formats.bbolt import layout
@@ -100,7 +100,7 @@ def view_file(store: OpenedStore, state: StoreState) -> tuple[int, Iterator[byte
     if store.tail is None and state.revision == store.revision and not gap:
         return store.content_size, _content(store)
     # Closing a temporary file deletes it.
-    file = tempfile.TemporaryFile(prefix="backstay-view-", dir=scratch_place())  # noqa: SIM115 # `_pieces` closes it
+    file = NamelessFile(scratch_place())  # `_pieces` closes it
     try:
         file.write(bytes(2 * layout.DEFAULT_PAGE_SIZE))
         built = bbolt.build(_buckets(store, state, gap), lambda pages: file.writelines(pages))

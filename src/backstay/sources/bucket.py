@@ -14,7 +14,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.blobs.interface import Blob, BlobStore
-from backstay.durable import scratch_directory, translated
+from backstay.durable import LocalDisk, scratch_directory, translated
 from backstay.durable.free_space import require_room
 from backstay.errors.known_values import known
 from backstay.snapshot.opened.downloads import ADDRESS_FILE, path_of
@@ -44,9 +44,10 @@ class BucketFile:
             (directory / ADDRESS_FILE).write_text(self.typed, encoding="utf-8")
             # One byte more than expected shows that the object has grown.
             chunks = self.store.get(self.blob.name, length=size + 1 if length is None else size)
-            with open(path, "wb", opener=_private) as file, closing(chunks):
+            with open(path, "wb", buffering=0, opener=_private) as file, closing(chunks):
                 for chunk in chunks:
-                    progress.advance(file.write(chunk))
+                    LocalDisk().write(file.fileno(), [chunk])
+                    progress.advance(len(chunk))
                 if file.tell() != size:
                     raise errors.SOURCE_CHANGED.error(
                         f"`{self.address}` was changed while it was downloaded", where=self.address

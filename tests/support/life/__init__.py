@@ -1,7 +1,8 @@
 """The test of a whole life: an installation is followed through weeks of ordinary events and accidents.
 
 plans         draws a set-up and its events from a seed
-promises      plays a plan, and holds backstay to its three promises
+promises      plays a plan, and holds backstay to its four promises
+footprint     what backstay may take from a machine, and leave there
 events        what can happen, and what the user does then
 installation  README's set-up, and the way back after all machines are lost
 user          types the manual's commands, and pastes those that backstay prints

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+import glob
 import os
-from collections.abc import Callable, Iterator
+import signal
+import time
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 
 from tests.support.hosts.kubelet import DATA, MANIFESTS
 from tests.support.life.client import KINDS, NAMESPACES
 from tests.support.life.installation import OLD_FILES, Installation
+from tests.support.life.machine import CAPTURED, Machine, process_tree, read_screen
 from tests.support.life.site import NAS, SAFE, SHARE
 from tests.support.life.user import KEY, VARIABLES
 
@@ -106,11 +110,34 @@ def defragment(life: Installation) -> None:
 
 def upgrade(life: Installation) -> None:
     life.source = "/opt/tested"
+    life.user.checks_footprint = True
     for machine in life.cluster.members:
         machine.install_backstay(life.source)
     life.control_archives("restart")
     for machine in life.cluster.members:
         life.user.type("sudo backstay run --test", machine)
+
+
+def kill_runs(life: Installation) -> None:
+    """A run is killed with all its processes, first while it reads etcd, and then in its drill. The timers fire after each kill."""
+    machine = life.cluster.members[0]
+    for sign in (".part-*", ".part-*/etcd.log"):
+        life.site.tell(f"`run --test` is killed as soon as /var/tmp has {sign}")
+        with life.user.step("a killed run", is_killed=True):
+            _kill_run(machine, sign, life.user.credentials)
+        life.user.let_timers_fire(5)
+
+
+def _kill_run(machine: Machine, sign: str, variables: Mapping[str, str]) -> None:
+    run = machine.start(["backstay", "run", "--test"], variables, **CAPTURED)
+    while not glob.glob(f"{machine.path('/var/tmp')}/{sign}"):
+        assert run.poll() is None, f"the run has ended before its kill: {read_screen(run).text}"
+        time.sleep(0.002)
+    for number in (signal.SIGSTOP, signal.SIGKILL):  # stopped first, so that none cleans up after another
+        for pid in process_tree(run.pid):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+    read_screen(run)
 
 
 @contextmanager

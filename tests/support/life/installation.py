@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from tests.support.hosts.kubelet import MANIFESTS
 from tests.support.life.client import FAILURES, KINDS, NAMESPACES, ApiServer, Client
 from tests.support.life.cluster import Cluster
+from tests.support.life.footprint import MARK
 from tests.support.life.machine import Machine, eventually
 from tests.support.life.plans import UPGRADE, Plan
 from tests.support.life.site import NAS, SAFE, SHARE, Site
@@ -29,6 +30,7 @@ class Installation:
         self.source = "/opt/released" if UPGRADE in plan.events else "/opt/tested"
         self.cluster = Cluster(plan.setup, site)
         self.user = User(self.cluster, site)
+        self.user.checks_footprint = UPGRADE not in plan.events
         self.client = Client(self.cluster.api_servers, lambda: site.now)
         self.near = f"{SHARE}/backups" if plan.setup.hosts > 1 else "/mnt/backups"
         self.far = site.bucket.address if plan.setup.far == "bucket" else f"{NAS}/etcd"
@@ -46,6 +48,9 @@ class Installation:
             self.api_server.call("POST", NAMESPACES, {"metadata": {"name": name}})
         for (kind, name), number in SHOP.items():
             self.api_server.put("shop", kind, name, number)
+        for kind, field in (("secrets", "stringData"), ("configmaps", "data")):
+            marked = {"metadata": {"name": "marked"}, field: {"password": MARK}}
+            self.api_server.call("POST", f"{NAMESPACES}/default/{kind}", marked)
         self.api_server.call("POST", _ACCOUNTS, {"metadata": {"name": "robot"}})
         return self.api_server.call("POST", f"{_ACCOUNTS}/robot/token", {"spec": {"expirationSeconds": 86_400}})[
             "status"

@@ -1,10 +1,11 @@
 """A machine with its own network, processes, /etc and disks, in private namespaces. Needs root.
 
-The user `admin` may use the real sudo. backstay is installed in a virtual environment of the machine.
+/var/tmp is on etcd's disk. The user `admin` may use the real sudo. backstay is installed in a virtual environment of the machine.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shlex
 import subprocess
@@ -33,6 +34,7 @@ cp -a /etc etc; mount --bind etc /etc
 for number in $(seq {count}); do mkdir $number; done
 {hold}
 for disk in {disks}; do mount -t tmpfs -o mode=755,size=1G none $disk; done
+mkdir /var/lib/tmp; mount --bind /var/lib/tmp /var/tmp; mount -t tmpfs none /dev/shm
 chmod 1777 /tmp /var/tmp
 {attach}
 cd /; rm -rf /etc/kubernetes /etc/backstay /etc/systemd/system/* /etc/sudoers.d/* /etc/resolv.conf
@@ -158,6 +160,15 @@ class Machine:
 
 
 CAPTURED = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+
+
+def process_tree(pid: int) -> list[int]:
+    """A process that the test has started, and all its descendants."""
+    children = []
+    with contextlib.suppress(OSError):  # it has just ended
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            children += (thread / "children").read_text().split()
+    return [pid, *(descendant for child in children for descendant in process_tree(int(child)))]
 
 
 def read_screen(process: subprocess.Popen[bytes]) -> Screen:

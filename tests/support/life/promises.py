@@ -1,8 +1,9 @@
-"""Plays a plan, and holds backstay to three promises. Only exit statuses, alerts and the answers of Kubernetes count.
+"""Plays a plan, and holds backstay to four promises. Only exit statuses, alerts, files and the answers of Kubernetes count.
 
 1. OK is true: after `status` has ended with 0, all machines may be destroyed.
 2. Every alarm has an end, after at most three pasted commands and the next run.
 3. Ordinary life is silent, and an accident sends an alert.
+4. After each step, and after kills: etcd's reserve is untouched, the manual lists each file, and says where Secrets are plain.
 """
 
 from __future__ import annotations
@@ -47,7 +48,10 @@ def live(plan: Plan, directory: Path, source: Path = ROOT / "src") -> None:
         for event in plan.events:
             life.site.tell(f"EVENT: {event}")
             _play(life, event)
+        events.kill_runs(life)
+        _end_alarm(life, "killed runs")
         life.site.tell("THE END")
+        _require_old_data_named(life)
         _lose_everything(life)
 
 
@@ -82,6 +86,13 @@ def _play(life: Installation, event: str) -> None:
         with events.ACCIDENTS[event](life):
             require(_has_alerted(life, earlier), f"there was no alert after {event}")
         _end_alarm(life, event)
+
+
+def _require_old_data_named(life: Installation) -> None:
+    for machine in life.cluster.members:
+        screen = life.user.type("sudo backstay deploy systemd --remove --dry-run", machine)
+        for old in machine.path("/var/lib").glob("etcd.*"):
+            require(old.name in screen.text, f"nobody is told about {old.name}")
 
 
 def _has_alerted(life: Installation, earlier: int) -> bool:

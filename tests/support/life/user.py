@@ -10,6 +10,7 @@ import contextlib
 import json
 import re
 import time
+from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
@@ -18,6 +19,7 @@ from backstay.runtime.wait import wait_until
 from tests.support.commands.typed_commands import without_note
 from tests.support.incidents.followed_advice import changes_something
 from tests.support.life.cluster import ENCRYPTION, PASSWORD, Cluster
+from tests.support.life.footprint import faults_of_files, watched_reserve
 from tests.support.life.machine import CAPTURED, Machine, Screen, read_screen
 from tests.support.life.site import SAFE, Site
 
@@ -39,7 +41,7 @@ _KIT = re.compile(r"(?<=--root-key )recovery-\w+\.txt")
 
 
 class BrokenPromise(AssertionError):
-    """backstay has not kept one of the three promises."""
+    """backstay has not kept one of the four promises."""
 
 
 def require(condition: object, otherwise: str) -> None:
@@ -53,6 +55,7 @@ class User:
     def __init__(self, cluster: Cluster, site: Site) -> None:
         self._cluster, self._site = cluster, site
         self.keeps_keys_elsewhere = False
+        self.checks_footprint = True
         self.credentials = dict(site.bucket.environment) if cluster.setup.far == "bucket" else {}
         if cluster.setup.has_passwords:
             self.credentials["BACKSTAY_PASSWORD"] = PASSWORD
@@ -60,6 +63,17 @@ class User:
     @property
     def hosts(self) -> str:
         return ",".join(machine.name for machine in self._cluster.members)
+
+    @contextlib.contextmanager
+    def step(self, what: str, *, may_use_reserve: bool = False, is_killed: bool = False) -> Iterator[None]:
+        """Hold the block to the fourth promise."""
+        with watched_reserve(self._cluster.members) as touched:
+            yield
+        if self.checks_footprint:
+            require(may_use_reserve or not touched, f"{what} took etcd's reserve on {touched}")
+            for machine in self._cluster.members:
+                faults = list(faults_of_files(machine.path("/"), is_after_kill=is_killed))
+                require(not faults, f"after {what}, on {machine.name}: {faults}")
 
     def attempt(self, line: str, machine: Machine | None = None, *, with_credentials: bool = False) -> Screen:
         """Type a line, by default on the first member."""
@@ -69,8 +83,9 @@ class User:
             line = line.replace("sudo backstay", f"sudo --preserve-env={','.join(variables)} backstay")
         self._site.redate()
         self._site.record(machine, line)
-        screen = read_screen(machine.log_in(line, variables, **CAPTURED))
-        self._site.note(f"{screen.text}\n[status {screen.status}]")
+        with self.step(f"`{line}`", may_use_reserve=bool(re.search("(recover|--fix) .*--yes", line))):
+            screen = read_screen(machine.log_in(line, variables, **CAPTURED))
+            self._site.note(f"{screen.text}\n[status {screen.status}]")
         require("[unexpected]" not in screen.text and "Traceback" not in screen.text, f"`{line}` has crashed")
         return screen
 
@@ -190,7 +205,8 @@ class User:
             earlier = len(self._site.alerts)
             for machine in self._cluster.members:
                 self._site.redate()
-                self._site.systemd[machine.name].fire_timers()
+                with self.step(f"the timers of {machine.name}"):
+                    self._site.systemd[machine.name].fire_timers()
             for alert in self._site.alerts[earlier:]:
                 self._site.note(f"ALERT {alert['state']}: {alert['text']}")
 

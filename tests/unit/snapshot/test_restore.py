@@ -324,7 +324,7 @@ def test_an_existing_target_is_never_changed(source: Path, tmp_path: Path) -> No
 def test_too_little_space_is_reported_before_anything_is_written(
     source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    nearly_full = SimpleNamespace(f_bavail=2, f_frsize=4096, f_blocks=1000)
+    nearly_full = SimpleNamespace(f_files=0, f_bavail=2, f_frsize=4096, f_blocks=1000)
     monkeypatch.setattr(os, "statvfs", lambda path: nearly_full)
     problem = refused(errors.TARGET_FULL, source, tmp_path)
     assert "and 8.2 kB are free" in problem.why

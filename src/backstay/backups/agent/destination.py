@@ -16,6 +16,7 @@ from datetime import datetime, timedelta
 from typing import Protocol, TypeVar
 
 from backstay import errors
+from backstay.backups.plain.vanished_backups import POINTS_VANISHED
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.policy.three_two_one import CopyStorage
@@ -33,13 +34,6 @@ POINTS_DISPUTED = declare(
     "backstay.toml. `backstay list REPO --expired` shows which host marked the backups. If nobody can explain why the host did "
     "that, somebody may have stolen the host's key. In that case, revoke the key with `backstay revoke REPO HOST --root-key KIT`, "
     "where KIT is the recovery kit",
-)
-POINTS_VANISHED = declare(
-    "points-vanished",
-    Severity.WARNING,
-    "The repository has far fewer backups than when backstay last ran on this host.",
-    "if nobody has shortened the retention, somebody may be deleting backups: run `backstay list REPO --expired` "
-    "and `backstay check REPO` at once",
 )
 LARGEST_LOSS = 0.2
 """The largest share of points that may disappear between two runs without a finding."""

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.backups.agent.destination import POINTS_VANISHED, CheckResult, CopyState, MaintenanceResult, Stored
+from backstay.backups.agent.destination import CheckResult, CopyState, MaintenanceResult, Stored
 from backstay.backups.agent.plain_state import INTACT, plain_state
 from backstay.backups.assessment.checks import assess
 from backstay.backups.assessment.last_report import save_report
@@ -35,8 +35,10 @@ from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, rec
 from backstay.backups.plain.holds import hold_findings
 from backstay.backups.plain.origin import Origin
 from backstay.backups.plain.upload import pack
+from backstay.backups.plain.vanished_backups import vanished_findings
 from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.durable import Disk
+from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.history.breaks import with_evidence
 from backstay.history.key_loss import KeyCount
@@ -126,18 +128,21 @@ class OpenPlainCopy:
         return None
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
+        with NamelessFile(source.scratch) as sealed:
+            return self._store(source, taken, sealed)
+
+    def _store(self, source: ReadCluster, taken: datetime, sealed: NamelessFile) -> Stored:
         copy = self._copy
-        vanished = self._vanished_finding()
+        vanished = vanished_findings(copy.name, self._names, self._last_backups())
         with source.open() as store:
             companions, assessment, assessed = assess(source, store, copy.settings)
         if assessment.is_stale and (same := self._stale_file_at(source.saved.revision)):
             return Stored(same, 0, note="its member has no newer data", findings=assessed.findings)
         parcel = pack(
             source.saved,
-            source.scratch / f"sealed-{copy.name}",
+            sealed,
             free_time(taken, self._names),
             copy.sealing(),
-            disk=copy.disk,
             progress=SilentProgress(),
             cluster_name=copy.settings.cluster,
             assessment=assessment,
@@ -172,14 +177,6 @@ class OpenPlainCopy:
         own = (held.file for held in examine(self._destination, self._cluster).backups if held.file.whose is Whose.OWN)
         last = max(own, key=lambda file: file.name, default=None)
         return last.name if last is not None and last.assessment.is_stale and last.revision == revision else ""
-
-    def _vanished_finding(self) -> tuple[Finding, ...]:
-        """Plain files need no set-up, so they would silently go into the empty directory below a disk that is not mounted."""
-        copy = self._copy
-        if self._names or not self._remembered():
-            return ()
-        remedy = "check whether the disk or share of this directory is mounted"
-        return (POINTS_VANISHED.at(copy.name, "all earlier backups are gone", remedy=remedy),)
 
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""

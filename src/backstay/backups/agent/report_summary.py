@@ -10,12 +10,13 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.agent.destination import POINTS_DISPUTED, POINTS_VANISHED
+from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.report import Event, EventKind, Report
 from backstay.backups.agent.scheduled_retention import RETENTION_WAITS
 from backstay.backups.agent.status import DELETION_OVERDUE, DRILL_OVERDUE, RTO_UNMEASURED
 from backstay.backups.agent.status_summary import headline, retirement_text, summary, trouble_phrase
 from backstay.backups.agent.troubles import INTERRUPTED
+from backstay.backups.plain.vanished_backups import POINTS_VANISHED
 from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.errors.findings import catalogue
 from backstay.formats.break_kind import BreakKind

@@ -1,4 +1,4 @@
-"""Restores the cluster that a run has just read, from a backup in a temporary repository: for `run --test`.
+"""Restores the cluster that a run has just read, from a backup in a temporary repository: for `run --test` without a drill.
 
 An agent cannot read its own repositories, because it has no identity. So this repository has new keys, and is deleted with the
 snapshot.
@@ -14,19 +14,22 @@ from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.init import InitOptions, found
 from backstay.backups.create.live_snapshot import ReadCluster
 from backstay.backups.create.settings import BackupOptions, BackupSettings
-from backstay.backups.restore.restore import RestoredPoint, plan_restore, restore
+from backstay.backups.restore.drill import MEMBER_NAME
+from backstay.backups.restore.restore import DataDirOptions, RestoredPoint, plan_restore, restore
 from backstay.blobs.local import LocalStore
 from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk
+from backstay.durable.nameless_file import DrillDisk
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import open_repository
+from backstay.snapshot.restore import Target, new_cluster
 from backstay.telemetry import SilentProgress
 
 _NAME = "test"
 
 
 def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
-    """Back up `source`, verify the backup, and restore it to a file. Raises the errors of all these steps."""
+    """Back up `source`, verify the backup, and restore it to a file without a name. Raises the errors of all these steps."""
     directory = source.scratch / _NAME
     operator = identity_of(tools.entropy(32))
     disk = LocalDisk()
@@ -44,11 +47,8 @@ def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
     target = BackupTarget(repository, state, BackupSettings(_NAME), tools.clock, tools.entropy)
     report = create_backup(target, source, BackupOptions(), SilentProgress())
     point = PointReader(repository, report.point.manifest)
-    return restore(
-        point,
-        plan_restore(point, directory / "restored.db"),
-        disk=disk,
-        clock=tools.clock,
-        entropy=tools.entropy,
-        progress=SilentProgress(),
-    )
+    with DrillDisk() as nameless:
+        member = Target(MEMBER_NAME, directory / "data")
+        options = DataDirOptions(cluster=new_cluster(), targets=(member,))
+        plan = plan_restore(point, member.directory, directory=options)
+        return restore(point, plan, disk=nameless, clock=tools.clock, entropy=tools.entropy, progress=SilentProgress())

@@ -24,7 +24,7 @@ from backstay.backups.agent.alerts import (
     Topic,
     open_problems,
 )
-from backstay.backups.agent.destination import POINTS_DISPUTED, POINTS_VANISHED
+from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem, Trouble
@@ -42,6 +42,7 @@ from backstay.backups.agent.status import (
 from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE
 from backstay.backups.companions.collect import LACKS
 from backstay.backups.create.create import SLOT_MISSING
+from backstay.backups.plain.vanished_backups import POINTS_VANISHED
 from backstay.backups.retention.object_lock import NOT_LOCKED
 from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS

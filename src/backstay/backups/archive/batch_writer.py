@@ -115,6 +115,12 @@ class Cutter:
         """Whether this host has made another backup since the one that the tail follows."""
         return newest_root(self._spool.directory) not in (None, tail.root)
 
+    def forget_overtaken(self, tail: Tail) -> None:
+        """Remove the sent batches of `tail` from the spool, if a newer backup has overtaken all of them."""
+        root = newest_root(self._spool.directory)
+        if root is not None and root != tail.root and tail.cut <= root.end.revision:
+            self._forget(root)
+
     def rebased(self, tail: Tail) -> Tail:
         """Make the tail follow the newest backup of this host. Returns `tail` itself until it has reached that backup.
 

@@ -161,6 +161,10 @@ class Follower:
                 self._wrong = 0
                 raise HistoryEndsError("several times, etcd left out changes or sent changes twice")
             self._follow(self._tail)
+        except errors.TargetFull:
+            # Old batches normally go after the next one is written. If they have taken its room, that would never happen.
+            self._cutter.forget_overtaken(self._tail)
+            raise
         except HistoryEndsError as problem:
             ended, self._tail = self._tail, None
             self._cutter.cut(ended)

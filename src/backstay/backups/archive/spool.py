@@ -24,7 +24,9 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import HEADER_SIZE, EpochId, EpochKey, decode_header
-from backstay.durable import Disk, LocalDisk, translated, write_durable
+from backstay.durable import Disk, LocalDisk, require_room, translated, write_durable
+from backstay.durable.pacing import STEP_BYTES
+from backstay.durable.room import NOTE_BYTES
 from backstay.repository import object_names
 from backstay.repository.archive.batches import Batch, open_batch
 from backstay.repository.repository import Repository
@@ -82,7 +84,14 @@ class Spool:
             return list(self._entries.values())
 
     def add(self, name: str, written: WrittenRun, epoch: EpochKey | None, trust: int) -> None:
-        """Store a batch durably. `epoch` is its key, which was made under the trust document `trust`."""
+        """Store a batch durably. `epoch` is its key, which was made under the trust document `trust`.
+
+        Raises `TARGET_FULL`.
+        """
+        step = (
+            "make room on this disk, or move the state directory to another one, and set `state_dir` in backstay.toml"
+        )
+        require_room(self.directory, written.size + STEP_BYTES + NOTE_BYTES, "the archive's spool", next_step=step)
         self.keep_key(epoch, trust)
         entry = self._entry(name, self.store.put(name, written.content))
         with self._lock:

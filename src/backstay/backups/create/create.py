@@ -34,6 +34,8 @@ from backstay.blobs.capability_probe import require_writable
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, require_room
+from backstay.durable.nameless_file import spare_memory
+from backstay.durable.room import MOVE_SCRATCH
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import advice
@@ -421,10 +423,8 @@ def require_room_for_base(source: Buffer, size: int, scratch: Path, location: st
     repository = Path(location)
     if repository.is_dir():
         require_room(repository, needed, "the full backup")
-    else:
-        require_room(
-            scratch, needed, "the full backup", next_step="choose a directory with more free space: --scratch DIR"
-        )
+    elif needed > spare_memory():
+        require_room(scratch, needed, "the full backup", next_step=MOVE_SCRATCH)
 
 
 def _packed_share(source: Buffer) -> float:

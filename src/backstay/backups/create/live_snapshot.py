@@ -71,7 +71,7 @@ def read_cluster(
 ) -> Iterator[ReadCluster]:
     """Save a snapshot, and close the connection. `is_named` as in `running_source`. Raises its errors, and those of saving.
 
-    The snapshot is on the disk of `parent`, unencrypted. The file has no name, so it disappears with this process.
+    The snapshot is unencrypted, in memory or on the disk of `parent`. The file has no name, so it disappears with this process.
     """
     with scratch_directory(parent) as directory, Computing() as computing, ExitStack() as stack:
         with running_source(options, clock=clock, is_named=is_named) as member:

@@ -56,6 +56,13 @@ class Deployment:
     """If etcd is behind a Service of Kubernetes: its namespace. Then the pods need nothing of their node."""
     tls_files: tuple[str, str, str] = ("", "", "")
     """`cacert`, `cert` and `key`."""
+    scratch: PurePosixPath | None = None
+    """The `scratch_dir` of the configuration."""
+
+    @property
+    def directories(self) -> tuple[PurePosixPath, ...]:
+        """The directories that may be on other disks, and must be writable."""
+        return self.places if self.scratch is None else (*self.places, self.scratch)
 
     @property
     def name(self) -> str:

@@ -243,7 +243,7 @@ def _volumes(
     add_host("state", [deployment.state], "DirectoryOrCreate")
     # A missing disk must not keep the pod from starting. The run finds no repository there, and reports that.
     first_copy = len(mounts)
-    places = outermost([*map(above_shares, deployment.places), deployment.state])
+    places = outermost([*map(above_shares, deployment.directories), deployment.state])
     add_host("copies", [path for path in places if path != deployment.state], "DirectoryOrCreate")
     for mount in mounts[first_copy:]:
         mount["mountPropagation"] = "HostToContainer"  # a pod that never ends gets a share that is mounted later

@@ -39,8 +39,8 @@ _ROOT = PurePosixPath("/")
 _STATE_ROOT = PurePosixPath("/var/lib")
 """systemd creates the `StateDirectory=` of a service below this directory."""
 
-_TEMPORARY = {"/tmp", "/var/tmp"}
-"""With `PrivateTmp=true`, a service cannot read the files of others in these directories."""
+_TEMPORARY = (PurePosixPath("/tmp"), PurePosixPath("/var/tmp"))
+"""The services share these with the host. With `PrivateTmp=`, a run could not remove the plain data of a killed command."""
 
 _SERVICE = """\
 # Written by `backstay deploy systemd`. Save it below /etc/systemd/system, then
@@ -61,10 +61,11 @@ SuccessExitStatus=75
 UMask=0077
 Nice=10
 IOSchedulingPriority=7
+# Without free memory, the kernel kills this service before etcd.
+OOMScoreAdjust=1000
 NoNewPrivileges=true
 # etcd's keys, and the directories of copies and metrics, may belong to another user.
 CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_DAC_READ_SEARCH
-PrivateTmp={has_own_tmp}
 PrivateDevices=true
 ProtectSystem={protection}
 ProtectHome=read-only
@@ -190,7 +191,7 @@ def _service(
     never_ends: bool = False,
 ) -> str:
     """A unit that cannot read the files in `hidden`."""
-    places = [above_shares(place, deployment.shares) for place in deployment.places]
+    places = [above_shares(place, deployment.shares) for place in deployment.directories]
     others = [*(place for place in places if place != _ROOT), *([deployment.metrics] if deployment.metrics else [])]
     own = before = ""
     if deployment.state.parts[:3] == _STATE_ROOT.parts and len(deployment.state.parts) > len(_STATE_ROOT.parts):
@@ -199,12 +200,9 @@ def _service(
         others.append(deployment.state)
         # `+` runs mkdir outside of the unit's sandbox, because the sandbox can only mount a directory that exists.
         before = f"ExecStartPre=+/bin/mkdir -p -m 0700 {quoted(str(deployment.state))}\n"
-    read = [PurePosixPath(word) for word in words if word.startswith("/")]
-    uses_tmp = any(_TEMPORARY & set(map(str, path.parents)) for path in (*read, *deployment.places))
-    if uses_tmp:  # without its own ones, the service could not write to these directories, and it needs temporary files
-        others += map(PurePosixPath, sorted(_TEMPORARY))
+    others += _TEMPORARY
     # systemd tries to mount the disks of the places first. If that fails, the other places still get their backups.
-    mounts = " ".join(dict.fromkeys(unit for place in deployment.places for unit in _mount_units(place)))
+    mounts = " ".join(dict.fromkeys(unit for place in deployment.directories for unit in _mount_units(place)))
     requires = f"Wants={mounts}\nAfter={mounts}\n" if mounts else ""
     return _SERVICE.format(
         variables=_variables(deployment, name),
@@ -217,7 +215,6 @@ def _service(
         if never_ends
         else f"TimeoutStartSec={(longest or deployment.longest) // timedelta(seconds=1)}",
         requires=requires,
-        has_own_tmp="false" if uses_tmp else "true",
         before=before,
         on_failure="" if never_ends else f"OnFailure={name}-failed.service\n",
         protection="full" if _ROOT in places else "strict",

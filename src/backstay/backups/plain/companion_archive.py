@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import io
 import tarfile
-import tempfile
 from datetime import datetime
-from pathlib import Path
 
 from backstay.crypto.recipients import Recipients
 from backstay.repository.points.companions import CompanionSet, companion_recipients
 
 
-def pack_companions(
-    companions: CompanionSet, recipients: Recipients, time: datetime, scratch: Path
-) -> tuple[str, bytes]:
+def pack_companions(companions: CompanionSet, recipients: Recipients, time: datetime) -> tuple[str, bytes]:
     """The suffix of the encryption, and the file. If the companions have recipients of their own, only these can read it."""
     plain = io.BytesIO()
     with tarfile.open(fileobj=plain, mode="w") as archive:
@@ -27,7 +23,6 @@ def pack_companions(
             archive.addfile(member, io.BytesIO(file.content))
     plain.seek(0)
     recipients = companion_recipients(companions.recipients) or recipients
-    with tempfile.TemporaryFile(dir=scratch) as encrypted:  # gpg needs a descriptor
-        recipients.encrypt(plain, encrypted)
-        encrypted.seek(0)
-        return recipients.suffix, encrypted.read()
+    encrypted = io.BytesIO()
+    recipients.encrypt(plain, encrypted)
+    return recipients.suffix, encrypted.getvalue()

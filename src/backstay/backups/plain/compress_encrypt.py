@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-import os
+import shutil
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,7 +11,8 @@ from types import TracebackType
 from typing import BinaryIO, Protocol, Self
 
 from backstay.crypto import Recipients
-from backstay.durable import Disk, translated
+from backstay.durable import translated
+from backstay.durable.nameless_file import NamelessFile
 from backstay.telemetry import Progress
 
 _CHUNK_BYTES = 1 << 20
@@ -78,23 +79,15 @@ class _Stream:
                 self._ready += self._compressor.flush()
 
 
-def seal(source: Path, target: Path, sealing: Sealing, disk: Disk, progress: Progress) -> None:
-    """Compress and encrypt `source` as `sealing` specifies, and write the result to `target`, which only its owner can read.
-
-    Raises `ENCRYPTION_FAILED`, `TARGET_FULL`, `INPUT_OUTPUT`; the caller must remove an unfinished `target`.
-    """
+def seal(source: Path, target: NamelessFile, sealing: Sealing, progress: Progress) -> None:
+    """Compress and encrypt `source` into `target`. Raises `ENCRYPTION_FAILED`, `TARGET_FULL`, `INPUT_OUTPUT`."""
     compressor = _zstd() if sealing.compress else None
-    with translated(target):
+    with translated(target.directory), _Stream(source, progress, compressor) as stream:
         progress.begin("sealing", source.stat().st_size)
-        descriptor = disk.create(target, 0o600)
-        with os.fdopen(descriptor, "wb") as file, _Stream(source, progress, compressor) as stream:
-            if sealing.recipients is not None:
-                sealing.recipients.encrypt(stream, file)
-                file.flush()
-            else:
-                while chunk := stream.read(_CHUNK_BYTES):
-                    disk.write(descriptor, [chunk])
-            disk.sync(descriptor)
+        if sealing.recipients is not None:
+            sealing.recipients.encrypt(stream, target)
+        else:
+            shutil.copyfileobj(stream, target, _CHUNK_BYTES)
 
 
 def digest_of(path: Path) -> tuple[int, str]:

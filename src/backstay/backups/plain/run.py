@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.plain.breaks import SavedState, gap_findings, store_compared
@@ -17,10 +18,13 @@ from backstay.backups.plain.file_names import PREFIX, free_time
 from backstay.backups.plain.holds import hold_findings
 from backstay.backups.plain.metadata_file import BackupRecord
 from backstay.backups.plain.upload import Parcel, pack
-from backstay.durable import Disk, scratch_directory
+from backstay.backups.plain.vanished_backups import vanished_findings
+from backstay.durable import Disk, remove_leftovers
+from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding
 from backstay.history.breaks import with_evidence
 from backstay.history.fingerprint import fingerprint_of
+from backstay.history.last_backups import LastBackups
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention
 from backstay.repository.retention.break_holds import warnings_among
@@ -68,7 +72,7 @@ class Rotation:
 
 
 def rotate(
-    destinations: tuple[Destination, ...],
+    destinations: tuple[Destination | Arrival, ...],
     source: SnapshotSource,
     options: RotateOptions,
     *,
@@ -77,24 +81,20 @@ def rotate(
     clock: Clock,
     progress: Progress,
 ) -> Rotation:
-    """Make one backup.
+    """Make one backup. A destination that could not be opened is given as its `Arrival`.
 
     Failures of single places are in the report. Raises the errors of saving and sealing before anything is sent,
     `SNAPSHOT_INVALID` for a snapshot smaller than `min_size`, and the first error if no place can be listed.
     """
-    unreachable: dict[int, errors.BackstayError] = {}
-    taken: list[str] = []
-    for number, destination in enumerate(destinations):
-        try:
-            taken += [blob.name for blob in destination.store.list(PREFIX)]
-        except errors.BackstayError as problem:
-            unreachable[number] = problem
-    if len(unreachable) == len(destinations):
-        raise unreachable[0]
-    saved_at = free_time(clock.now(), taken)
+    places = [_list(place) if isinstance(place, Destination) else place for place in destinations]
+    failures = [place.failure for place in places if isinstance(place, Arrival) and place.failure is not None]
+    if len(failures) == len(places):
+        raise failures[0]
+    saved_at = free_time(clock.now(), [name for place in places if isinstance(place, _Listed) for name in place.names])
+    remove_leftovers(staging_parent)
     with (
-        scratch_directory(staging_parent) as directory,
-        saved_without_name(directory, source, disk=disk, clock=clock, progress=progress) as report,
+        NamelessFile(staging_parent) as sealed,
+        saved_without_name(staging_parent, source, disk=disk, clock=clock, progress=progress) as report,
     ):
         if report.size < options.min_size:
             why = f"the snapshot has {report.size} bytes, and --min-size requires {options.min_size} bytes"
@@ -105,7 +105,7 @@ def rotate(
                 next_step="check that --endpoints names the right cluster; if the cluster really has so little data, lower "
                 "--min-size",
             )
-        parcel = pack(report, directory / "sealed", saved_at, options.sealing, disk=disk, progress=progress)
+        parcel = pack(report, sealed, saved_at, options.sealing, progress=progress)
         with open_file(report.path) as store:
             saved = SavedState(
                 fingerprint=fingerprint_of(store),
@@ -115,18 +115,33 @@ def rotate(
                 endpoint=report.endpoint,
             )
         arrivals = tuple(
-            Arrival(storage.store.location, failure=unreachable[number])
-            if number in unreachable
-            else _store(storage, parcel, saved, options, clock, disk)
-            for number, storage in enumerate(destinations)
+            _store(place, parcel, saved, options, clock, disk) if isinstance(place, _Listed) else place
+            for place in places
         )
     return Rotation(parcel.record, report, arrivals)
 
 
+class _Listed(NamedTuple):
+    destination: Destination
+    names: list[str]
+
+
+def _list(destination: Destination) -> _Listed | Arrival:
+    try:
+        return _Listed(destination, [blob.name for blob in destination.store.list(PREFIX)])
+    except errors.BackstayError as problem:
+        return Arrival(destination.store.location, failure=problem)
+
+
 def _store(
-    destination: Destination, parcel: Parcel, saved: SavedState, options: RotateOptions, clock: Clock, disk: Disk
+    place: _Listed, parcel: Parcel, saved: SavedState, options: RotateOptions, clock: Clock, disk: Disk
 ) -> Arrival:
+    destination = place.destination
     location = destination.store.location
+    host = None
+    if saved.state_directory is not None and parcel.cluster.cluster:
+        host = LastBackups(saved.state_directory, parcel.cluster.cluster, location, disk)
+    vanished = vanished_findings(location, place.names, host)
     try:
         broken, uncompared = store_compared(
             destination,
@@ -147,4 +162,4 @@ def _store(
         cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
     except errors.BackstayError as problem:
         return Arrival(location, cleanup_failure=problem)
-    return Arrival(location, cleanup=cleanup, cleanup_failure=cleanup.failure, breaks=breaks)
+    return Arrival(location, cleanup=cleanup, cleanup_failure=cleanup.failure, breaks=(*breaks, *vanished))

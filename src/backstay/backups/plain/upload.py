@@ -21,7 +21,7 @@ from backstay.backups.plain.file_names import companions_name, make_name
 from backstay.backups.plain.metadata_file import BackupRecord, CompanionsRecord, encode_record
 from backstay.backups.plain.origin import Origin
 from backstay.blobs import file_content
-from backstay.durable import Disk
+from backstay.durable.nameless_file import NamelessFile
 from backstay.formats.assessment import Answer, Assessment
 from backstay.policy.plain_retention import Retention
 from backstay.repository.points.companions import CompanionSet
@@ -46,21 +46,20 @@ class Parcel:
 
 def pack(
     saved: SaveReport,
-    scratch: Path,
+    sealed: NamelessFile,
     time: datetime,
     sealing: Sealing,
     *,
-    disk: Disk,
     progress: Progress,
     cluster_name: str = "",
     assessment: Assessment | None = None,
     companions: CompanionSet | None = None,
 ) -> Parcel:
-    """Compress and encrypt the snapshot as `sealing` says. `cluster_name` is the name in `backstay.toml`. Raises as `seal` does."""
+    """Compress and encrypt the snapshot into `sealed`. `cluster_name` is the name in `backstay.toml`. Raises as `seal` does."""
     path = saved.path
     if not sealing.is_plain:
-        path = scratch
-        seal(saved.path, path, sealing, disk, progress)
+        path = sealed.path
+        seal(saved.path, sealed, sealing, progress)
     size, sha256 = digest_of(path)
     name = make_name(time, compressed=sealing.compress, encryption=sealing.encryption)
     own = hex_id(saved.member_id)
@@ -70,7 +69,7 @@ def pack(
     record = replace(record, assessment=assessment or Assessment(current=Answer.YES if saved.is_current else Answer.NO))
     files = b""
     if companions is not None and sealing.recipients is not None:
-        suffix, files = pack_companions(companions, sealing.recipients, time, scratch.parent)
+        suffix, files = pack_companions(companions, sealing.recipients, time)
         stored = CompanionsRecord(companions_name(name, suffix), len(files), hashlib.sha256(files).hexdigest())
         record = replace(record, companions=stored)
     labels = sealing.recipients.labels if sealing.recipients is not None else ()

@@ -1,7 +1,7 @@
 """Tests a restore: restores a file into a scratch directory, starts a real etcd there, and compares etcd's content with the file.
 
-Called by `backstay drill`. A drill writes data only to a scratch directory, and deletes it. If a drill is killed, the next
-drill deletes its directory. If something could not be compared, the report says so and the level is not `drilled`.
+Called by `backstay drill`. The database of one member has no name (`DrillDisk`), so no kill leaves it behind.
+If something could not be compared, the report says so and the level is not `drilled`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,9 @@ from backstay.backups.restore.drilled_files import remember_drilled
 from backstay.backups.restore.server_check import ServerAnswer, ask, count_restored, unasked
 from backstay.cluster.etcd_binary import HOW_TO_GET_ETCD, EtcdProgram
 from backstay.cluster.quarantine import quarantined
-from backstay.durable import Disk, scratch_directory, scratch_place
+from backstay.durable import Disk, require_room, scratch_directory, scratch_place
+from backstay.durable.nameless_file import DrillDisk
+from backstay.durable.room import LOG_FILE_BYTES, MOVE_SCRATCH
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
@@ -66,7 +68,7 @@ class DrillOptions:
     members: int = 1
     state_directory: Path | None = None
     """Where this host keeps the times of its drills, and the checksums of their data."""
-    restore: Callable[[Target], Restored] | None = None
+    restore: Callable[[Target, Disk], Restored] | None = None
     """Writes and proves the data directory, if the source is not a file."""
 
 
@@ -131,9 +133,12 @@ _CHECKS = {
 def _drill(
     options: DrillOptions, began: datetime, watch: _Stopwatch, disk: Disk, clock: Clock, progress: Progress
 ) -> DrillReport:
-    with scratch_directory(options.scratch or scratch_place(), in_clear=True) as scratch:
+    with scratch_directory(options.scratch or scratch_place(), in_clear=True) as scratch, DrillDisk() as nameless:
+        _require_room_for_servers(options, scratch, 0)
         data_dir = scratch / "data"
-        (plan, result, checksums), source_hash = _restore(options, data_dir, disk, progress, watch)
+        data_disk = nameless if options.members == 1 else disk
+        (plan, result, checksums), source_hash = _restore(options, data_dir, data_disk, progress, watch)
+        _require_room_for_servers(options, scratch, result.database_size)
         with watch.phase("count"):
             resources = count_restored(data_dir)
         give_memory_back()  # etcd needs it now
@@ -180,6 +185,13 @@ def _drill(
     )
 
 
+def _require_room_for_servers(options: DrillOptions, scratch: Path, database_bytes: int) -> None:
+    """etcd does not ask for room. The restored member allocates one file for its log; each other one two, and a database."""
+    if options.program is not None:
+        needed = LOG_FILE_BYTES + (options.members - 1) * (2 * LOG_FILE_BYTES + database_bytes)
+        require_room(scratch, needed, "the drill", next_step=MOVE_SCRATCH, can_wait=True)
+
+
 def _times(watch: _Stopwatch, result: RestoreResult) -> DrillTimes:
     seconds = {phase.name: phase.seconds for phase in watch.phases}
     return DrillTimes(
@@ -217,7 +229,7 @@ def _restore(
     if options.restore is not None:
         watch.add("check", 0.0)  # the records are checked while they are restored
         with watch.phase("restore"):
-            return options.restore(targets[0]), None
+            return options.restore(targets[0], disk), None
     with snapshot_restore.open_source(
         options.source, skip_hash_check=options.skip_hash_check, unpacking=options.unpacking
     ) as store:

@@ -5,13 +5,14 @@ Called by `backstay verify --level drilled`. The point is restored straight into
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+import hashlib
+from collections.abc import Callable, Hashable
 from dataclasses import replace
 from pathlib import Path
 
 from backstay.backups.restore.drill import DrillOptions, DrillReport, Restored, drill
-from backstay.backups.restore.rebuild import rebuild
-from backstay.backups.restore.restore import DataDirOptions, plan_restore, restore
+from backstay.backups.restore.restore import DataDirOptions, RestoredPoint, plan_restore, restore
+from backstay.backups.restore.verify_levels import verify_records
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import Disk
 from backstay.errors import BackstayError, findings
@@ -19,6 +20,7 @@ from backstay.errors.findings import Finding, Severity
 from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
+from backstay.repository.run.rows import encode_entries
 from backstay.runtime.clock import Clock
 from backstay.snapshot.restore import Target, new_cluster
 from backstay.telemetry import Progress
@@ -52,24 +54,25 @@ def drill_point(
     members: int = 1,
     state_directory: Path | None = None,
     served: dict[Hashable, DrillReport] | None = None,
+    on_restored: Callable[[RestoredPoint], None] = lambda _: None,
 ) -> DrillReport:
     """Restore `point` and drill it, as a cluster of `members`. Raises the errors of restoring and of starting etcd.
 
-    `served` collects the passed drills of one run. If `point` rebuilds to the file of one of them, no etcd is started again.
+    `served` collects the passed drills of one run. If `point` has the content of one of them, it restores to the same file.
+    Then all its records are read and verified, but they are not sorted, built and served again.
     """
     if served is None or point.manifest.is_state_only:  # without its history, a point has no recorded file
         served = {}
-    facts = point.facts
-    promise = (program, facts.file, facts.state_digest, facts.records_digest)
+    promise = (program, _content_of(point))
     if promise in served:
         begun = clock.monotonic()
-        # This computes the SHA-256 of the rebuilt file, and compares it with that in `facts.file`.
-        rebuild(point, spill=scratch, entropy=entropy, progress=progress, are_digests_proven=True)
+        verify_records(point, scratch, entropy, progress)
         return _for_other_copy(served[promise], clock.monotonic() - begun)
 
-    def restore_into(target: Target) -> Restored:
+    def restore_into(target: Target, data_disk: Disk) -> Restored:
         plan = plan_restore(point, target.directory, directory=DataDirOptions(cluster=new_cluster(), targets=(target,)))
-        restored = restore(point, plan, disk=disk, clock=clock, entropy=entropy, progress=progress)
+        restored = restore(point, plan, disk=data_disk, clock=clock, entropy=entropy, progress=progress)
+        on_restored(restored)
         assert restored.directory_plan is not None and restored.directory is not None
         checksums = (restored.sha256, restored.rebuilt.file.pages_sha256)
         return Restored(restored.directory_plan, restored.directory, checksums)
@@ -90,10 +93,20 @@ def drill_point(
     return report
 
 
-def _for_other_copy(report: DrillReport, rebuild_seconds: float) -> DrillReport:
+def _content_of(point: PointReader) -> Hashable:
+    """Everything that goes into the restored file, or is compared with it. `verify_records` proves the digests."""
+    facts = point.facts
+    entries = hashlib.sha256()
+    for entry in point.entries():
+        entries.update(encode_entries([entry]))
+    revisions = (facts.revision, facts.compact_revision)
+    return facts.file, facts.hash_kv, revisions, facts.state_digest, facts.records_digest, entries.digest()
+
+
+def _for_other_copy(report: DrillReport, read_seconds: float) -> DrillReport:
     """The seconds count as the time of a restore. So they include the steps that were left out, and a slower storage."""
     restore_seconds = next(phase.seconds for phase in report.phases if phase.name == "restore")
-    slower_by = max(0.0, rebuild_seconds - restore_seconds)
+    slower_by = max(0.0, read_seconds - restore_seconds)
     return replace(report, server=report.server + SAME_FILE, seconds=report.seconds + slower_by)
 
 

@@ -62,12 +62,10 @@ def rebuild(
     sink: Callable[[list[bytes]], None] | None = None,
     revision: int | None = None,
     is_read_back: bool = False,
-    are_digests_proven: bool = False,
 ) -> Rebuilt:
     """Build the file of `point`, at a `revision` of its history if one is given.
 
     With `is_read_back`, the caller reads the written file back and compares its SHA-256 with the recorded one.
-    With `are_digests_proven`, the recorded digests are known to be those of the recorded file.
     Raises `POINT_NOT_FOUND` for another revision, `POINT_UNPROVEN` for any difference, and the errors of reading.
     """
     point.require_revision(revision)
@@ -82,7 +80,7 @@ def rebuild(
             found = None
             if native.absent is None:
                 # The SHA-256 of a promised file proves the records. Only a verification also tests the recorded digests.
-                is_digested = point.has_digest and (not is_promised or (is_verification and not are_digests_proven))
+                is_digested = point.has_digest and (not is_promised or is_verification)
                 found = sorted_point(point, at, spill, entropy, SilentProgress(), stack, is_digested=is_digested)
             records, leases = found or _sorted(point, at, spill, entropy, stack)
         progress.begin("building the file", facts.file.size)

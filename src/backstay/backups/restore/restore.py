@@ -17,6 +17,7 @@ from backstay import errors
 from backstay.backups.restore.rebuild import Rebuilt, rebuilt_into
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import Disk, DurableFile, durable_file, require_room, temporary_file, translated
+from backstay.durable.nameless_file import DrillDisk, spare_memory
 from backstay.formats.hashkv import CURRENT_RULE
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.native_records import spilled_bytes
@@ -121,7 +122,7 @@ def restore(
     began = clock.monotonic()
     point = point.to_restore(plan.revision)
     compact = point.facts.compact_revision
-    _require_room(plan, 0 if native.absent else spilled_bytes(point))
+    _require_room(plan, 0 if native.absent else spilled_bytes(point), disk)
     if plan.directory is None:
         rebuilt, sha256, gap = _write(point, plan, disk=disk, entropy=entropy, progress=progress)
         if gap:
@@ -183,11 +184,16 @@ def _place(plan: PointPlan) -> Path:
     return path if snapshot_restore.is_volume(path) else path.absolute().parent
 
 
-def _require_room(plan: PointPlan, spilled: int) -> None:
+def _require_room(plan: PointPlan, spilled: int, disk: Disk) -> None:
     """Raise `TARGET_FULL` if the disk has too little free space for the target and the temporary files beside it.
 
     Records are sorted in a temporary file of `spilled` bytes, which is gone before further members get their copies.
     """
+    if spilled <= spare_memory():
+        spilled = 0
+    if isinstance(disk, DrillDisk):
+        disk.require_database(_place(plan), plan.written_bytes, beside_bytes=spilled)
+        return
     if plan.is_of_history:
         return
     size, options = plan.written_bytes, plan.directory

@@ -1,17 +1,16 @@
 """Rebuilds a point into a file without a name, so that other code can read it like any other store.
 
 The file never has a name while it has content, so the kernel deletes it when the process ends, even after a crash. On a disk, the
-freed blocks contain unencrypted values until they are overwritten; in a `tmpfs` nothing reaches a disk, unless the machine swaps.
-This takes as much memory as a restore; the store is never in memory as a whole.
+freed blocks contain unencrypted values until they are overwritten; in memory nothing reaches a disk, unless the machine swaps.
 """
 
 from __future__ import annotations
 
-import tempfile
 from pathlib import Path
 
 from backstay.backups.restore.rebuild import Rebuilt, rebuilt_into
 from backstay.durable import DurableFile, Held, LocalDisk, translated
+from backstay.durable.nameless_file import NamelessFile
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
 from backstay.runtime.quick_dataclass import dataclass
@@ -36,7 +35,10 @@ def open_private(
 
     Raises the errors of reading, `POINT_UNPROVEN`, `TARGET_FULL`, `TARGET_UNWRITABLE`.
     """
-    with translated(directory), tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as nameless:
+    with translated(directory), NamelessFile(directory) as nameless:
+        if revision is not None and revision > point.facts.revision:
+            nameless.move_to_disk()  # the archive may add any number of records
+        nameless.expect(point.facts.file.size)
         file = DurableFile(LocalDisk(), Held(directory, nameless.fileno()))
         with rebuilt_into(
             file, point, spill=directory, entropy=entropy, progress=progress, revision=revision, is_scratch=True

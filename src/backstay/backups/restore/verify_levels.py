@@ -268,18 +268,23 @@ class PointVerifier:
         return []
 
     def _merge(self, point: VerifyingReader) -> None:
-        self._progress.begin(f"merging {point.manifest.id}", None)
-        revisions = None
-        if native.absent is None:
-            revisions = proven_revisions(point, self._spill, self._entropy, self._progress)
-        if revisions is None:
-            revisions = point.proven_revisions()
-        for _ in point.entries():
-            pass
-        point.require_revisions(revisions)
+        verify_records(point, self._spill, self._entropy, self._progress)
 
     def _rebuild(self, point: PointReader) -> None:
         rebuild(point, spill=self._spill, entropy=self._entropy, progress=self._progress)
+
+
+def verify_records(point: PointReader, spill: Path, entropy: Entropy, progress: Progress) -> None:
+    """Read and merge all records of `point`, and compare their digests with the recorded ones. Raises one of `UNREADABLE`."""
+    progress.begin(f"merging {point.manifest.id}", None)
+    revisions = None
+    if native.absent is None:
+        revisions = proven_revisions(point, spill, entropy, progress)
+    if revisions is None:
+        revisions = point.proven_revisions()
+    for _ in point.entries():
+        pass
+    point.require_revisions(revisions)
 
 
 def _check_run(point: PointReader, run: RunReference) -> None:

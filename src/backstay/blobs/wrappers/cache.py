@@ -21,9 +21,15 @@ from pathlib import Path
 
 from backstay.blobs.interface import Blob, BlobStore, Chunks, check_name, check_range
 from backstay.blobs.wrappers.base import ForwardingStore
+from backstay.durable.os_errors import RoomRefusedError
+from backstay.durable.pacing import STEP_BYTES, is_paced
+from backstay.durable.room import grant_room
+from backstay.durable.unsupported_operations import warn
 
 BLOCK_BYTES = 256 << 10
 LIMIT_BYTES = 1 << 30
+_FILE_BYTES = 4096
+"""The most that a file takes beyond its content."""
 _HASH = 32
 _AFTER_TIDYING = 0.8
 _READ_AT_ONCE = 16
@@ -50,7 +56,7 @@ class CachingStore(ForwardingStore):
         block_bytes: int = BLOCK_BYTES,
     ) -> None:
         super().__init__(inner)
-        self._disk = _Blocks(directory, limit_bytes)
+        self._disk = _Blocks(directory, limit_bytes, "XDG_CACHE_HOME")
         self._prefixes = tuple(prefixes)
         self._block = block_bytes
         self.usage = CacheUsage()
@@ -123,7 +129,7 @@ class ListingCacheStore(ForwardingStore):
 
     def __init__(self, inner: BlobStore, directory: Path, *, uncached: tuple[str, ...] = ()) -> None:
         super().__init__(inner)
-        self._disk = _Blocks(directory, LIMIT_BYTES // 4)
+        self._disk = _Blocks(directory, LIMIT_BYTES // 4, "`state_dir` in backstay.toml")
         self._listed: dict[str, Blob] = {}
         self._uncached = uncached
 
@@ -158,11 +164,15 @@ class ListingCacheStore(ForwardingStore):
 
 
 class _Blocks:
-    """The files of a cache. After an error of the disk, a block counts as missing."""
+    """The files of a cache. After an error of the disk, a block counts as missing. The `setting` chooses `directory`."""
 
-    def __init__(self, directory: Path, limit: int) -> None:
-        self._directory, self._limit = directory, limit
+    def __init__(self, directory: Path, limit: int, setting: str) -> None:
+        self._directory = directory
+        self._limit = limit
+        self._setting = setting
         self._size: int | None = None
+        self._granted_bytes = 0
+        self._has_yielded = False
 
     def has(self, key: str) -> bool:
         return self._path(key).exists()
@@ -185,16 +195,32 @@ class _Blocks:
         path = self._path(key)
         with contextlib.suppress(OSError):
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if not self._has_room(len(block) + _HASH):
+                return
             descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=".")
             try:
                 with os.fdopen(descriptor, "wb") as file:
                     file.write(hashlib.sha256(block).digest() + block)
+                    if len(block) >= BLOCK_BYTES and is_paced(descriptor):
+                        os.fsync(descriptor)
                 os.replace(temporary, path)
             except BaseException:
                 with contextlib.suppress(OSError):
                     os.unlink(temporary)
                 raise
             self._tidy(len(block) + _HASH)
+
+    def _has_room(self, size: int) -> bool:
+        """Whether the cache may grow. After a refusal it no longer does."""
+        if size > self._granted_bytes and not self._has_yielded:
+            try:
+                grant_room(self._directory, size + STEP_BYTES, can_wait=True)
+                self._granted_bytes = size + STEP_BYTES
+            except RoomRefusedError as refusal:
+                self._has_yielded = True
+                warn(f"the cache in `{self._directory}` does not grow: {refusal.strerror}; {self._setting} moves it")
+        self._granted_bytes -= size + _FILE_BYTES
+        return not self._has_yielded
 
     def _tidy(self, added: int) -> None:
         """Delete the blocks that were not read for the longest time, if the cache is too large."""

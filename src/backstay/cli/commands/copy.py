@@ -20,7 +20,7 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.resolve.repositories import opened_store
+from backstay.resolve.repositories import opened_destination
 from backstay.resolve.repository_names import Named, look_up
 from backstay.text.values import size_text
 
@@ -47,7 +47,7 @@ def command(call: RepositoryCall, *, target: str) -> int:
     with (
         call.progress() as progress,
         call.opened() as opened,
-        opened_store(found.entry.location if found is not None else target, call.access) as destination,
+        opened_destination(found.entry.location if found is not None else target, call.access) as destination,
     ):
         if call.dry_run:
             plan = make_plan(opened, read_catalogue(opened).require_sound(), destination)

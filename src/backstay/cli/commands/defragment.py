@@ -63,7 +63,7 @@ def command(call: Call, *, directory: Path | None, compact: bool, connection: Co
         done.append(member)
         call.reporting.note(f"member {member.name} is defragmented and answers again", endpoint=member.endpoint)
 
-    disarmed = run_round(options, planned, clock, compacts=compact, report=report)
+    disarmed = run_round(options, planned, clock, compacts=compact, report=report, root=root)
     call.show({"members": plain(done), "alarms_disarmed": disarmed}, lambda: _text(done, disarmed))
 
 

@@ -28,7 +28,7 @@ from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import columns, pairs, printable
 from backstay.cli.output.times import moment
-from backstay.durable import LocalDisk, scratch_place
+from backstay.durable import LocalDisk
 from backstay.errors import KEY_UNAVAILABLE, ExitStatus, RepositoryMissing
 from backstay.errors.findings import Finding
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -125,16 +125,17 @@ def command(
     name, _, password = user.partition(":")
     progress = call.reporting.watch()
     repository = find_repository(file, access)
+    scratch = access.scratch(scratch)
     try:
         if repository is not None:
             report, what, warnings = _drill_repository(
                 repository[0], chosen_point(repository[1], at), cluster, repository[2], call.reporting,
                 functools.partial(
-                    drill_point, program=program, scratch=scratch or scratch_place(), user=name,
+                    drill_point, program=program, scratch=scratch, user=name,
                     password=password, members=members, disk=LocalDisk(), clock=call.clock, entropy=os.urandom,
                     progress=progress, state_directory=repository[2].state_directory,
                 ),
-                progress,
+                scratch, progress,
             )  # fmt: skip
         else:
             unpacking = access.unpacking(progress, scratch, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
@@ -163,7 +164,14 @@ def command(
 
 
 def _drill_repository(
-    location: str, point: str, cluster: str, access: Access, reporting: Reporting, run: Drill, progress: Progress
+    location: str,
+    point: str,
+    cluster: str,
+    access: Access,
+    reporting: Reporting,
+    run: Drill,
+    scratch: Path,
+    progress: Progress,
 ) -> tuple[DrillReport, str, tuple[Finding, ...]]:
     """Verify a backup, drill it, and store the signed result. Returns also the backup in words, and its assessment.
 
@@ -185,7 +193,7 @@ def _drill_repository(
         chosen = choose_point(repository, catalogue.of_cluster(cluster), point or "latest")
         verified = verify(
             repository, catalogue, [chosen], Level.REBUILT,
-            spill=scratch_place(), entropy=os.urandom, progress=progress, drill=drilled, clock=clock,
+            spill=scratch, entropy=os.urandom, progress=progress, drill=drilled, clock=clock,
         )  # fmt: skip
         if any(finding.code == POINT_SEALED.code for finding in verified.all_findings):
             raise KEY_UNAVAILABLE.error(

@@ -22,7 +22,8 @@ from backstay.cluster.local.grow_source import close_gaps, promise_of
 from backstay.cluster.local.members import Starter
 from backstay.cluster.local.next_command import whole_members
 from backstay.cluster.local.plan import UpPlan, targets_of
-from backstay.durable import Disk, translated, write_durable
+from backstay.durable import Disk, require_room, translated, write_durable
+from backstay.durable.room import LOG_FILE_BYTES
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
@@ -67,6 +68,7 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
     cluster, clock = plan.cluster, tools.clock
     began, start = clock.now(), clock.monotonic()
     if plan.is_new:
+        _require_room_for_servers(cluster)
         with translated(cluster.directory):
             if not cluster.directory.is_dir():
                 tools.disk.make_directory(cluster.directory, DIRECTORY_MODE)
@@ -80,6 +82,8 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
             tools.progress.begin("making certificates", None)
             write_certificates(make_plan(PkiOptions(cluster.pki), began), tools.disk, tools.entropy)
         restored = _restored(cluster, tools)
+        if plan.is_new:
+            _require_room_for_servers(cluster)
         promise = plan.promise or restored
         starter = Starter(cluster, tools.disk, clock, tools.progress, user, password)
         if cluster.origin is Origin.DIRECTORY:
@@ -124,6 +128,15 @@ def exclusive(cluster: LocalCluster) -> Iterator[None]:
         yield
     finally:
         os.close(descriptor)
+
+
+def _require_room_for_servers(cluster: LocalCluster) -> None:
+    """etcd does not ask for room. Each member allocates two files for its log, and one that joins gets the database."""
+    needed = len(cluster.members) * 2 * LOG_FILE_BYTES
+    database = cluster.members[0].data_directory / "member" / "snap" / "db"
+    if cluster.origin is Origin.DIRECTORY and database.is_file():
+        needed += (len(cluster.members) - 1) * database.stat().st_size
+    require_room(cluster.directory, needed, "the new members")
 
 
 def _restored(cluster: LocalCluster, tools: UpTools) -> HashPromise | None:

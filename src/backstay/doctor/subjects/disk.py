@@ -23,6 +23,8 @@ from backstay.text.values import size_text
 FULL_BYTES = 64 << 20
 """etcd preallocates log segments of 64,000,000 bytes. If there is no space for the next segment, etcd stops."""
 LOW_SHARE = 0.10
+EVICTION_MARGIN_SHARE = 0.03
+"""The warning comes this much before the kubelet evicts pods."""
 INODES_LOW_SHARE = 0.05
 FEWEST_INODES = 16
 """etcd creates few files. But if it cannot create a file, it stops."""
@@ -213,8 +215,10 @@ def space(facts: Facts) -> Iterator[Finding]:
         subject = f"data directory {facts.data_dir}" if disk == facts.data_disk else "write-ahead log"
         if disk.is_read_only:
             yield DISK_READ_ONLY.at(subject, f"{disk.mount_point} ({disk.file_system}) is read-only")
-        if (trend := _forecast(disk, facts)) or disk.available < max(FULL_BYTES, LOW_SHARE * disk.total):
+        if (trend := _forecast(disk, facts)) or disk.available < _low_bytes(disk):
             left = f"{size_text(disk.available)} of {size_text(disk.total)} left on {disk.mount_point}"
+            if disk.eviction_limit and disk.available >= FULL_BYTES:
+                left += f"; the kubelet evicts pods below {size_text(disk.eviction_limit)}"
             yield (DISK_FULL if disk.available < FULL_BYTES else DISK_LOW).at(
                 subject, "; ".join(filter(None, (left, trend)))
             )
@@ -275,6 +279,10 @@ def largest_directories(facts: Facts) -> Command:
     """Show what fills the disk under the data or the log."""
     full = min(facts.disks, key=lambda disk: disk.available, default=None)
     return suggest(READ_ONLY, "sudo du -xh -d 3 {} | sort -h | tail -20", _mount_point(full))
+
+
+def _low_bytes(disk: DiskSpace) -> float:
+    return max(FULL_BYTES, LOW_SHARE * disk.total, disk.eviction_limit + EVICTION_MARGIN_SHARE * disk.total)
 
 
 def _forecast(disk: DiskSpace, facts: Facts) -> str:

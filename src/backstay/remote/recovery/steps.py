@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import TypeVar
 
 from backstay import errors
+from backstay.durable.room import using_reserve
 from backstay.errors.suggest import advice
 from backstay.recover import (
     JoinOptions,
@@ -73,6 +74,7 @@ def stand_by(session: Session, request: Request) -> Survivor:
     return parse_survivor(recovery.stand_by(plan, Answers(gone=cluster.accounted_for)).survivor)
 
 
+@using_reserve()
 def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) -> Founded:
     """Create the cluster from the confirmed source. Raises `SOURCE_CHANGED`, and as `recover` does on one host."""
     journal = current_journal(session)
@@ -103,6 +105,7 @@ def remove_members(session: Session, request: Request) -> None:
         remove(member.id, member.name, (etcd.endpoint,), etcd.credentials, session.clock)
 
 
+@using_reserve()
 def join(
     session: Session,
     request: Request,

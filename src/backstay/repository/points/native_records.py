@@ -6,7 +6,6 @@ If a function returns None, the caller uses the Python implementation in `reader
 from __future__ import annotations
 
 import os
-import tempfile
 from array import array
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -18,6 +17,8 @@ from typing import NamedTuple, TypeVar
 
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import translated
+from backstay.durable.nameless_file import NamelessFile
+from backstay.durable.room import grant_room
 from backstay.errors.known_values import with_known_values
 from backstay.formats.bbolt import Buffer, Grown
 from backstay.repository.points.reader import PointReader, VerifyingReader, vanished_records
@@ -46,6 +47,8 @@ _AHEAD_BYTES = 24 << 20
 """The most bytes that are read ahead, of all runs together. Reading continues while a part is sorted and written."""
 _PLACES_BYTES = 16 << 20
 """The limit if memory holds only the keys, and the places of the values in the source file."""
+_PLACE_BYTES = 160
+"""About the size of one key with its place."""
 _LEFT_OUT, _STATE, _OTHERS = range(3)
 _KINDS = bytes(_STATE if flags == NEWEST | PUT else _OTHERS if flags < DOOMED else _LEFT_OUT for flags in range(256))
 _Item = TypeVar("_Item")
@@ -83,7 +86,11 @@ def sorted_point(
     reading runs, and `POINT_UNPROVEN`.
     """
     with translated(spill):
-        merger = _merged(point, until, _spilling(spill, stack), entropy, progress, is_digested=is_digested)
+        size = point.facts.file.size
+        if until > point.facts.revision:
+            size = sum(frame.unpacked for run in (*point.chain(), *point.histories()) for frame in run.footer.frames)
+        file = stack.enter_context(_SpillFile(spill, size, _PART_BYTES))
+        merger = _merged(point, until, file, entropy, progress, is_digested=is_digested)
         if merger is None:
             return None
         leases = set(merger.leases)
@@ -92,19 +99,21 @@ def sorted_point(
 
 def proven_revisions(point: PointReader, spill: Path, entropy: Entropy, progress: Progress) -> int | None:
     """Does the same as `PointReader.proven_revisions`."""
-    with translated(spill), tempfile.TemporaryFile(dir=spill) as file:
-        merger = _merged(point, 0, file.fileno(), entropy, progress, is_digested=True)
+    with translated(spill), _SpillFile(spill, 0, _PART_BYTES) as file:
+        merger = _merged(point, 0, file, entropy, progress, is_digested=True)
     return None if merger is None else merger.revisions
 
 
 def _merged(
-    point: PointReader, until: int, spill: int, entropy: Entropy, progress: Progress, *, is_digested: bool
+    point: PointReader, until: int, spill: _SpillFile, entropy: Entropy, progress: Progress, *, is_digested: bool
 ) -> native.extension.PointMerger | None:
     """The records of `point.everything` up to `until`, with the same proofs; None if Python must process them."""
     is_state, chain = point.manifest.is_state_only, point.chain()
     histories = [] if is_state else point.histories()
     readers = [*chain, *histories]
-    merger = _merger(point, readers, until, spill, entropy(_KEY_SIZE), is_state=is_state, is_digested=is_digested)
+    merger = _merger(
+        point, readers, until, spill.fileno(), entropy(_KEY_SIZE), is_state=is_state, is_digested=is_digested
+    )
     checks_state = isinstance(point, VerifyingReader) and not is_state
     if checks_state:
         if vanished_records(histories):  # the merger has one list for all runs
@@ -114,6 +123,7 @@ def _merged(
         pool = ThreadPoolExecutor(1, thread_name_prefix="backstay-frames")
         stack.callback(pool.shutdown, cancel_futures=True)
         for size in _merge_frames(merger, readers, pool):
+            spill.require_next_part()
             progress.advance(size)
     if merger.is_unusual:
         return None
@@ -260,13 +270,19 @@ def base_rows(
     kinds, is_cached = _kinds(classification, source.revision), source.is_cached
     part_bytes = _PLACES_BYTES if is_cached else _PART_BYTES // 2  # `state` and `others` share the memory
     with translated(spill):
+        record_bytes = _PLACE_BYTES if is_cached else len(buffer) // max(1, len(kinds))
+        files = [
+            stack.enter_context(_SpillFile(spill, kinds.count(kind) * record_bytes, part_bytes))
+            for kind in (_STATE, _OTHERS)
+        ]
         state, others = (
-            native.extension.RecordRows(_spilling(spill, stack), entropy(_KEY_SIZE), part_bytes, is_cached)
-            for _ in range(2)
+            native.extension.RecordRows(file.fileno(), entropy(_KEY_SIZE), part_bytes, is_cached) for file in files
         )
 
         def take_leaves(numbers: list[int]) -> int | None:
             nonlocal place
+            for file in files:
+                file.require_next_part()
             taken = state.add_leaves(buffer, size, numbers, kinds, place, others)
             if taken is None:
                 return None
@@ -294,6 +310,18 @@ def _kinds(classification: Classification, revision: int) -> bytes:
     return bytes(kinds)
 
 
-def _spilling(directory: Path, stack: ExitStack) -> int:
-    """The descriptor of a temporary file without a name, which `stack` closes."""
-    return stack.enter_context(tempfile.TemporaryFile(dir=directory)).fileno()
+class _SpillFile(NamelessFile):
+    """The file into which the extension sorts about `size` bytes. It writes them in parts, without asking for room."""
+
+    def __init__(self, directory: Path, size: int, part_bytes: int) -> None:
+        super().__init__(directory)
+        self._part_bytes = part_bytes
+        self._is_needed = size > part_bytes
+        if self._is_needed:
+            self.expect(size, can_wait=True)
+            self.pace_other_writers()
+
+    def require_next_part(self) -> None:
+        """Raise `OSError` if there is no room for another part."""
+        if self._is_needed or os.fstat(self.fileno()).st_size:
+            grant_room(self.fileno(), self._part_bytes)

@@ -8,7 +8,6 @@ destination, to avoid a second copy.
 from __future__ import annotations
 
 import hashlib
-import tempfile
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -20,6 +19,7 @@ from typing import NamedTuple, Protocol, TypeVar
 from backstay.blobs.interface import StagedBlob
 from backstay.crypto.object_encryption import LENGTH_SIZE, EpochKey, ObjectClass, SealWriter
 from backstay.durable import translated
+from backstay.durable.nameless_file import NamelessFile
 from backstay.repository.compression import BASE_LEVEL, LEVEL, pack
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.run.footer import Footer, FrameIndex, encode_footer
@@ -29,7 +29,6 @@ from backstay.runtime.quick_dataclass import dataclass
 FRAME_BYTES = 1 << 20
 """The approximate number of bytes of keys and values in one frame."""
 
-_IN_MEMORY = 4 << 20
 _MOST_WAITING = 3
 _PACKERS = 2
 """The number of threads that pack frames. Packing takes longer than everything else in writing a run."""
@@ -206,7 +205,7 @@ class _RunWriter:
         self, frames: Iterable[tuple[bytes, int, int, int, bytes]], staged: StagedBlob | None = None
     ) -> WrittenRun:
         level = LEVEL if self._facts.start else BASE_LEVEL
-        file = staged or tempfile.SpooledTemporaryFile(_IN_MEMORY, dir=str(self._spill))  # noqa: SIM115 - the run owns it
+        file = staged or NamelessFile(self._spill)
         try:
             with translated(self._spill):
                 self._put(file, self._seal.header)

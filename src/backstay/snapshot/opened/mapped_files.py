@@ -20,6 +20,7 @@ from backstay.durable import scratch_place
 from backstay.durable.hints import step_for
 from backstay.formats.bbolt import Buffer
 from backstay.runtime import native
+from backstay.runtime.memory import is_in_memory
 from backstay.snapshot.opened.change_detection import settled, unchanged
 from backstay.snapshot.opened.downloads import shown
 
@@ -68,9 +69,10 @@ class MappedFile:
         this. Without the extension, a private copy is mapped, if the disk has room for it.
         """
         if native.absent is not None:
-            import tempfile
+            from backstay.durable.nameless_file import NamelessFile
 
-            with contextlib.suppress(OSError), tempfile.TemporaryFile(dir=scratch_place()) as copy:
+            with contextlib.suppress(OSError), NamelessFile(scratch_place()) as copy:
+                copy.expect(self.size)
                 _copy(self._descriptor, copy.fileno(), self.size)
                 return mmap.mmap(copy.fileno(), self.size, access=mmap.ACCESS_READ)
         try:
@@ -95,6 +97,8 @@ class MappedFile:
     @property
     def is_cached(self) -> bool:
         """Whether a sample of the file's pages is in the kernel's cache. False if the system does not support this check."""
+        if is_in_memory(self._descriptor):
+            return True
         if not hasattr(os, "RWF_NOWAIT"):
             return False
         try:
@@ -141,6 +145,15 @@ class MappedFile:
                 self._pages.release()
             if self._mapping is not None:
                 self._mapping.close()
+            self._close_descriptor()
+
+    def _close_descriptor(self) -> None:
+        if self._before.st_nlink:
+            os.close(self._descriptor)
+            return
+        from backstay.durable.pacing import freed_in_steps
+
+        with freed_in_steps(Path(f"/dev/fd/{self._descriptor}")):
             os.close(self._descriptor)
 
 
@@ -192,11 +205,14 @@ def _open_for_reading(path: Path) -> int:
 
 def _copy(source: int, target: int, size: int) -> None:
     """Copy `size` bytes, without allocating space for zeros. If the source was truncated, the rest becomes zeros."""
+    from backstay.durable import LocalDisk
+
     os.ftruncate(target, size)
     for start in range(0, size, _COPY_BYTES):
         piece = os.pread(source, min(_COPY_BYTES, size - start), start)
         if piece.count(0) != len(piece):
-            os.pwrite(target, piece, start)
+            os.lseek(target, start, os.SEEK_SET)
+            LocalDisk().write(target, [piece])
 
 
 def source_error(problem: OSError, path: Path) -> errors.BackstayError:

@@ -1,8 +1,8 @@
 """Decrypts and decompresses a file, layer by layer, until it reaches the database.
 
 `open_file` uses this module, so every command that reads a snapshot accepts compressed and encrypted files. The result is written
-to a file without a name. No other process can open this file, and the file disappears when this process ends for any reason. Limits
-prevent a small compressed file from filling the disk, because an etcd may be running on the same disk.
+to a file without a name. No other process can open this file, and the file disappears when this process ends for any reason. Its
+size has a limit, because a small compressed file can unpack to any size.
 """
 
 from __future__ import annotations
@@ -25,9 +25,6 @@ from backstay.text.values import size_text
 LARGEST_BYTES = 16 << 30
 """The largest unpacked size of one file, all layers together."""
 MOST_LAYERS = 4
-KEPT_FREE_BYTES = 1 << 30
-"""How many bytes of the disk must stay free. On a disk smaller than ten times this size, a tenth of the disk must stay free."""
-_BYTES_PER_DISK_CHECK = 16 << 20
 
 
 def _no_identities() -> Sequence[Any]:
@@ -73,16 +70,14 @@ def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[Bin
             kind = packing(_peek(current), name)
             if not kind:
                 break
-            import tempfile  # most files are not packed
+            from backstay.durable.nameless_file import NamelessFile  # most files are not packed
 
             scratch = unpacking.directory
             with translated(scratch):
-                target = tempfile.TemporaryFile(prefix="backstay-", dir=scratch)  # noqa: SIM115 - `files` closes it
+                target = NamelessFile(scratch)
             files.push(target)
             unpacking.progress.begin(f"opening {path.name}", None)
             _unwrap(kind, current, _Bounded(target, unpacking.progress, room), unpacking, path)
-            with translated(scratch):
-                target.flush()
             if current is not source:
                 current.close()  # this frees the disk space of the outer layer
             current = cast(BinaryIO, target)
@@ -128,11 +123,12 @@ def _unwrap(kind: str, source: BinaryIO, target: _Bounded, unpacking: Unpacking,
 
 
 class _Room:
-    """Counts the bytes that are written for one file, and checks the limits."""
+    """Counts the bytes that are written for one file, and checks their limit."""
 
     def __init__(self, unpacking: Unpacking, path: Path) -> None:
         self._unpacking = unpacking
-        self._left, self._path, self._unchecked = unpacking.largest_bytes, path, _BYTES_PER_DISK_CHECK
+        self._left = unpacking.largest_bytes
+        self._path = path
 
     @cached_property
     def scratch(self) -> Path:
@@ -140,7 +136,7 @@ class _Room:
         return self._unpacking.directory
 
     def take(self, size: int) -> None:
-        """Count `size` bytes. Raises `BACKUP_UNPACKABLE`, and `TARGET_FULL` before the disk is full."""
+        """Count `size` bytes. Raises `BACKUP_UNPACKABLE`."""
         self._left -= size
         if self._left < 0:
             raise errors.BACKUP_UNPACKABLE.error(
@@ -148,20 +144,6 @@ class _Room:
                 where=shown(self._path),
                 next_step="if the snapshot is really so large, unpack it yourself, and specify the unpacked file",
             )
-        self._unchecked += size
-        if self._unchecked >= _BYTES_PER_DISK_CHECK:
-            self._unchecked = 0
-            import shutil
-
-            found = shutil.disk_usage(self.scratch)
-            kept = min(KEPT_FREE_BYTES, found.total // 10)
-            if found.total and found.free < kept:
-                raise errors.TARGET_FULL.error(
-                    f"unpacking `{shown(self._path)}` would fill the disk",
-                    where=str(self.scratch),
-                    why=f"{size_text(found.free)} are free, and {size_text(kept)} must stay free",
-                    next_step=_ELSEWHERE,
-                )
 
 
 _ELSEWHERE = "set TMPDIR to a directory with enough room for the unpacked file"

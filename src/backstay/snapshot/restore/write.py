@@ -13,6 +13,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from backstay.durable import Disk, DurableFile, durable_directory, make_parents, require_room, translated, write_durable
+from backstay.durable.nameless_file import DrillDisk
 from backstay.formats import raft_snapshot
 from backstay.formats.membership import Member
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
@@ -49,7 +50,10 @@ def restore(
     refuse_occupied_targets(targets, parent)
     filling = _Filling(disk, store, plan, cluster, progress, digest, spare if keeps_records(plan) else None)
     size, new_files = plan.needed_bytes, len(targets) - (filling.spare is not None)
-    require_room(parent or targets[0].directory, size * new_files, "the new database", largest_file_bytes=size)
+    if isinstance(disk, DrillDisk) and new_files:
+        disk.require_database(targets[0].directory.parent, size)
+    else:
+        require_room(parent or targets[0].directory, size * new_files, "the new database", largest_file_bytes=size)
     make_parents(disk, parent or targets[0].directory)
     if (log := targets[0].wal_directory) is not None and not log.absolute().is_relative_to(
         targets[0].directory.absolute()

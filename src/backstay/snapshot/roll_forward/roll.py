@@ -7,12 +7,12 @@ a data directory. `archive` are records that the archive has of the time after t
 
 from __future__ import annotations
 
-import tempfile
 from collections import deque
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, translated
+from backstay.durable.nameless_file import NamelessFile
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.mvcc import Record
 from backstay.formats.requests import is_compaction
@@ -81,7 +81,8 @@ def open_rolled(
 ) -> tuple[OpenedStore, RollForward]:
     """Like `save`, but the snapshot is a file without a name in `directory`. It exists until the caller closes the store."""
     roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress(), skip_hash_check=skip_hash_check)
-    with translated(directory), tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as nameless:
+    with translated(directory), NamelessFile(directory) as nameless:
+        nameless.move_to_disk()  # its size is not known
         rolled = roll.write(DurableFile(LocalDisk(), Held(directory, nameless.fileno())), directory, is_scratch=True)
         return open_nameless(nameless.fileno()), rolled
 
@@ -176,12 +177,11 @@ class _Roll:
         Which records remain is known only after the replay, so all of them pass through a temporary file.
         """
         page_size = self._backup.database.page_size
-        with tempfile.TemporaryFile(prefix="backstay-", dir=directory) as nameless:
+        with NamelessFile(directory) as nameless:
             nameless.write(bytes(2 * page_size))
             built = bbolt.build(self._buckets(), nameless.writelines, page_size=page_size, in_any_order=True)
             nameless.seek(0)
             nameless.write(built.meta_pages)
-            nameless.flush()
             with open_nameless(nameless.fileno()) as whole:
                 self._progress.begin("compacting", None)
                 records = surviving(Base(whole.database), whole.compact_revision)

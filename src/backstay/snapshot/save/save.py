@@ -5,7 +5,6 @@ The stream, the hashes of members, the disk and the clock are parameters, so tha
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import field
@@ -14,9 +13,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, hold_file, target_error, translated
+from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, target_error, translated
 from backstay.durable import free_bytes as free_bytes_of
 from backstay.durable.free_space import FreeBytes
+from backstay.durable.nameless_file import NamelessFile
 from backstay.durable.writeback import Flushing
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
@@ -139,22 +139,21 @@ def saved_without_name(
     progress: Progress,
     beside: Callable[[Path], None] | None = None,
 ) -> Iterator[SaveReport]:
-    """Save a verified snapshot to a file without a name, on the disk of `directory`. The end of the `with` block deletes the file.
+    """Save a verified snapshot to a `NamelessFile` of `directory`. The end of the `with` block deletes the file.
 
     While the block runs, the file can be opened at the report's `path`. Raises the same errors as `save`.
     """
     began = clock.monotonic()
     with translated(directory):
-        held = hold_file(disk, directory, MODE)
-        held.path.unlink()
-    try:
-        path = Path(f"/dev/fd/{held.descriptor}")
-        file = DurableFile(disk, Held(path, held.descriptor))
-        with translated(directory):
-            received, proof = _fetch(file, held.path, source, clock, progress, check_target, beside, is_kept=False)
-        yield _report(path, source, received, proof, clock.monotonic() - began)
-    finally:
-        os.close(held.descriptor)
+        nameless = NamelessFile(directory)
+
+    def check(_: Path, size: int) -> None:
+        nameless.require(size, "the snapshot")
+
+    with nameless:
+        file = DurableFile(disk, Held(nameless.path, nameless.fileno()))
+        received, proof = _fetch(file, directory, source, clock, progress, check, beside, is_kept=False)
+        yield _report(nameless.path, source, received, proof, clock.monotonic() - began)
 
 
 def _fetch(

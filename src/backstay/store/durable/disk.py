@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Protocol
 
 from backstay.durable import Disk, LocalDisk
+from backstay.durable.disk import Buffers, write_at_once
 
 
 class StoreDisk(Disk, Protocol):
@@ -48,6 +49,9 @@ class LocalStoreDisk(LocalDisk):
 
     def __init__(self, *, waits: bool = True) -> None:
         self.waits = waits
+
+    def write(self, descriptor: int, buffers: Buffers) -> None:
+        write_at_once(descriptor, buffers)
 
     def sync(self, descriptor: int) -> None:
         if self.waits:

@@ -26,6 +26,8 @@ def free(monkeypatch: pytest.MonkeyPatch) -> dict[Path, int]:
     """What is left where."""
     left: dict[Path, int] = {}
     monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda directory: left[directory])
+    monkeypatch.setattr("backstay.durable.nameless_file.available_memory", lambda: 0)
+    monkeypatch.setattr("backstay.durable.room.is_etcd_disk", lambda _: False)
     return left
 
 
@@ -44,7 +46,7 @@ def test_the_place_that_is_too_small_is_named(tmp_path: Path, free: dict[Path, i
     found = refused(source, scratch, "s3://bucket/etcd")
     assert found.where == str(scratch)
     assert "MB" in found.why
-    assert "--scratch" in found.next_step
+    assert "scratch_dir" in found.next_step
 
 
 def test_compressible_data_needs_less_space(tmp_path: Path, free: dict[Path, int]) -> None:

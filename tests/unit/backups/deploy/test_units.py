@@ -83,10 +83,10 @@ def test_a_failed_run_is_a_failed_unit() -> None:
     assert not service["ExecStart"].startswith("-")
 
 
-def test_nothing_but_state_and_copies_is_writable() -> None:
+def test_nothing_but_state_copies_and_scratch_is_writable() -> None:
     text = units()["backstay-payments-fra.service"]
     writable = [line.split("=")[1] for line in text.splitlines() if line.startswith("ReadWritePaths=")]
-    assert writable == ["-/srv/backups", "-/var/lib/node_exporter"]
+    assert writable == ["-/srv/backups", "-/tmp", "-/var/lib/node_exporter", "-/var/tmp"]
     assert "StateDirectory=backstay" in text
     assert "Wants=srv.mount srv-backups.mount\nAfter=srv.mount srv-backups.mount" in text
     assert "ProtectSystem=strict" in text
@@ -99,13 +99,11 @@ def test_words_with_everything_in_them_stay_one_word() -> None:
     assert quoted("") == '""'
 
 
-@pytest.mark.parametrize(("place", "has_own"), [("/srv/backups", "true"), ("/tmp/backups", "false")])
-def test_a_place_in_tmp_is_there_for_the_service_too(place: str, has_own: str) -> None:
-    found = units(places=(PurePosixPath(place),))
-    text = found["backstay-payments-fra.service"]
-    assert parsed(text)["Service"]["PrivateTmp"] == has_own
-    writable = [line.partition("=")[2] for line in text.splitlines() if line.startswith("ReadWritePaths=")]
-    assert ({"-/tmp", "-/var/tmp"} <= set(writable)) == (has_own == "false"), "a backup needs temporary files"
+def test_a_service_shares_the_scratch_directories_of_the_host_and_is_killed_before_etcd() -> None:
+    text = units(scratch=PurePosixPath("/data/scratch"))["backstay-payments-fra.service"]
+    writable = {line.partition("=")[2] for line in text.splitlines() if line.startswith("ReadWritePaths=")}
+    assert {"-/tmp", "-/var/tmp", "-/data/scratch"} <= writable and "PrivateTmp" not in text
+    assert parsed(text)["Service"]["OOMScoreAdjust"] == "1000"
 
 
 def test_every_service_reads_the_variables_that_start_has_written() -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.deployment import Deployment, metrics_name
+from backstay.backups.deploy.installed_options import installed_options
 from backstay.backups.deploy.systemd_install import UNITS, plan_removal, remove
 from backstay.cli.context import Call
 from backstay.cli.output.tables import pairs
@@ -13,7 +14,12 @@ from backstay.config.parser import load
 from backstay.durable import LocalDisk
 from backstay.durable.state_directory import StateDirectory
 from backstay.host import systemd
+from backstay.recover import journal
+from backstay.recover.journal_lines import DIRECTORY
 from backstay.resolve.clusters import host_root
+from backstay.runtime.machine import SYSTEM_STATE
+
+_WITH_SECRETS = ("recover", "repair", "hosts", "snapshots")
 
 
 def remove_units(call: Call, deployment: Deployment, directory: Path | None, config: Path) -> None:
@@ -29,12 +35,16 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
     clusters = load(config).clusters
     removal = plan_removal(deployment.cluster, clusters, directory or root / UNITS)
     units = sorted({*removal.disabled, *(file.name for file in removal.files)})
+    metrics = _metrics_files(deployment, directory or root / UNITS)
     if units and not call.dry_run:
         remove(removal, state, manager, LocalDisk())
 
     repositories = list(clusters[deployment.cluster].places.values())
     variables = (root / f"etc/backstay/{deployment.name}{role}.env" for role in ("", "-archive", "-maintain"))
     credentials = [str(file) for file in variables if file.exists()]
+    old_data = _old_data(root, call)
+    folders = (StateDirectory(state).kube_restore, *(root / SYSTEM_STATE.lstrip("/") / name for name in _WITH_SECRETS))
+    plain = [str(folder) for folder in folders if any(entry.name != "lock" for entry in folder.glob("*"))]
     kept = [
         ("Backups", f"{', '.join(repositories)}; keep operator.key and the recovery kits as long as you keep these"),
         ("Settings", str(config)),
@@ -43,6 +53,9 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
             f"{state}, with this host's keys, its logs, and the units in {StateDirectory(state).removed_units.name}/",
         ),
         *(("Credentials", file) for file in credentials),
+        *(("Metrics", f"{file}, which node_exporter reports until you delete it") for file in metrics),
+        *(("Old data", f"{path}, from a recovery; not encrypted") for path in old_data),
+        *(("Secrets", f"{folder} may have keys and Secrets without encryption") for folder in plain),
     ]
     if not units:
         outcome = [("Removed", f"nothing: this host has no units for {deployment.cluster}")]
@@ -61,6 +74,28 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
             "configuration": str(config),
             "state": str(state),
             "credentials": credentials,
+            "metrics": metrics,
+            "old_data": old_data,
+            "unencrypted": plain,
         },
     }
     call.show(result, lambda: f"These stay:\n{pairs(kept, indent='  ')}\n\n{pairs(outcome)}")
+
+
+def _metrics_files(deployment: Deployment, units: Path) -> list[str]:
+    """The existing files in `metrics_dir`, and in the directory that the units name."""
+    directories = {str(deployment.metrics or ""), installed_options(deployment.cluster, units).metrics_dir}
+    names = [metrics_name(deployment.cluster, is_maintainer=is_maintainer) for is_maintainer in (False, True)]
+    files = (Path(directory, name) for directory in directories if directory for name in names)
+    return sorted(str(file) for file in files if file.exists())
+
+
+def _old_data(root: Path, call: Call) -> list[str]:
+    """The data directories that recoveries and rollbacks have moved aside."""
+    try:
+        recoveries = journal.since(root / DIRECTORY.lstrip("/"), "", LocalDisk(), call.clock)
+    except (errors.BackstayError, OSError) as problem:
+        call.reporting.warn(f"cannot tell which old data directories stay: {problem}")
+        return []
+    exchanges = (exchange for recovery in recoveries for exchange in recovery.plan.exchanges)
+    return [str(path) for exchange in exchanges for path in (exchange.kept, exchange.rejected) if path.exists()]

@@ -143,6 +143,7 @@ def command(
     )
     from backstay.cli.commands.kube.state_choice import StateFinder
     from backstay.cli.output.tables import printable
+    from backstay.durable.room import using_reserve
     from backstay.kube.api_server import Served, read_access
     from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
     from backstay.kube.api_server.watchdog import WatchedApiServer
@@ -153,6 +154,7 @@ def command(
     from backstay.kube.restore.restore import Restore
     from backstay.kube.restore.selection import Wanted
     from backstay.kube.restore.steps import Action
+    from backstay.resolve.host_cleanup import UNDO_KEPT_FOR, remove_old_undo_files
     from backstay.resolve.known_keys import KnownKeys
 
     try:
@@ -290,11 +292,14 @@ def command(
             StateDirectory(kube.sources.access.state_directory).kube_restore
             / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
         )
-        restore.prepare(plan, undo_file)
+        remove_old_undo_files(undo_file.parent)
+        with using_reserve():
+            restore.prepare(plan, undo_file)
         head["undo"] = undo = _undo_command(plan, undo_file, kubeconfig, context)
         if undo:
             call.reporting.note(
-                f"the objects that are replaced or deleted are saved, without encryption; `{undo}` puts them back"
+                f"the objects that are replaced or deleted are saved for {UNDO_KEPT_FOR.days} days, without encryption; "
+                f"`{undo}` puts them back"
             )
         try:
             with call.reporting.waiting(f"restoring {count} objects"):

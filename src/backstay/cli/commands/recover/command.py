@@ -34,6 +34,8 @@ from backstay.cli.options.sources import source_options
 from backstay.cli.options.statefulset import statefulset_options
 from backstay.cli.output.result import show_text
 from backstay.durable import LocalDisk
+from backstay.durable.pacing import full_speed
+from backstay.durable.room import using_reserve
 from backstay.errors.known_values import selecting
 from backstay.errors.suggest import advice
 from backstay.host import LocalHost
@@ -237,6 +239,10 @@ def _recover_this_host(call: Call, request: RecoverRequest) -> int | None:
         return None
     with ExitStack() as ending:
         ending.callback(progress.finish)
+        if not call.dry_run:
+            ending.enter_context(full_speed())
+            if call.yes:  # the sources are fetched before the plan is shown
+                ending.enter_context(using_reserve())
         ending.enter_context(selecting(found.selector if found.is_selected else ""))
         match mode:
             case NewData():

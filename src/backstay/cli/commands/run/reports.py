@@ -19,6 +19,7 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.tables import Cell, columns
 from backstay.cli.output.times import moment, time_cell, time_plain
 from backstay.daemon.options import RunResult
+from backstay.durable.os_errors import RoomRefusedError
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
@@ -144,6 +145,8 @@ def _own_lines(own: OwnMaintenance | None) -> list[str]:
     if own is None:
         return []
     lines = [] if own.drill_failure is None else [f"drill failed: {own.drill_failure}"]
+    if isinstance(own.drill_failure, errors.TargetFull):
+        lines = [f"no drill: {own.drill_failure}; {own.drill_failure.next_step}"]
     if (drilled := own.drilled) is not None:
         server = drilled.engine.rpartition(", ")[2]
         how = "the restored file has the right hashes, but no etcd has served it"
@@ -213,12 +216,16 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
     ]
     if report.source_failure is not None:
         lines.append(f"  the cluster could not be read: {report.source_failure}")
+    if isinstance(report.source_failure, errors.TargetFull):
+        lines.append(f"  next: {report.source_failure.next_step}")
     if restored is not None:
         keys = f"{counted(restored.plan.facts.keys, 'key')} at revision {restored.plan.revision}"
         lines.append(f"  drill: restored {keys}, in {restored.seconds:.1f} s")
     for outcome in report.outcomes if every_repository else filter(_needs_attention, report.outcomes):
         if outcome.failure is not None:
             lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
+            if isinstance(outcome.failure.__cause__, RoomRefusedError):
+                lines.append(f"    next: {outcome.failure.next_step}")
             lines += _own_lines(outcome.maintenance)
             continue
         assert outcome.stored is not None

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from contextlib import ExitStack
 from dataclasses import replace
 from datetime import timedelta
-from pathlib import Path
 
 import click
 
@@ -16,7 +14,6 @@ from backstay.backups.plain.cleanup import Cleanup, clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination
 from backstay.backups.plain.run import Arrival, RotateOptions, Rotation, rotate
-from backstay.blobs import parse_location
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import ask_password, connection_options, switch_option
 from backstay.cli.output.json_yaml import Plain
@@ -24,7 +21,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.config.problems import Wrong
 from backstay.config.values import share
 from backstay.crypto import read_recipients
-from backstay.durable import LocalDisk, scratch_place
+from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
 from backstay.formats.sizes import read_size
@@ -33,9 +30,10 @@ from backstay.policy.retention.periods import Period
 from backstay.resolve.breaks import warn_of
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
+from backstay.resolve.destinations import opened_plain_destination
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.recovery.configured_backups import configured_key_loss
-from backstay.resolve.repositories import Access, opened_store
+from backstay.resolve.repositories import Access
 from backstay.snapshot.save.member_choice import running_source
 from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.text.values import size_text
@@ -123,10 +121,13 @@ def command(
     sealing = Sealing(compress, read_recipients(with_recipient_files(encrypt_to), environment))
     limit = _share(max_key_loss) if max_key_loss else None
     options = RotateOptions(retention, sealing, _size_bytes(min_size), verify_copy)
+    access = Access.from_arguments((), environment)
     with ExitStack() as stack:
-        destinations = tuple(
-            _open(destination, environment, stack) for destination in dict.fromkeys((location, *copy_to))
-        )
+        places = tuple(_open(place, access, stack) for place in dict.fromkeys((location, *copy_to)))
+        destinations = [place for place in places if isinstance(place, Destination)]
+        refusals = [place.failure for place in places if isinstance(place, Arrival) and place.failure is not None]
+        if refusals and (call.dry_run or not destinations):
+            raise refusals[0]
         if call.dry_run:
             cleanups = [
                 (destination, clean(destination, clock.now(), retention, dry_run=True)) for destination in destinations
@@ -145,15 +146,16 @@ def command(
         ]
         options = replace(
             options,
-            state_directory=Access.from_arguments((), environment).state_directory,
+            state_directory=access.state_directory,
             max_key_loss=limit or configured_key_loss(reached.options.endpoints, environment),
         )
-        parent = local[0] if local else scratch_place(environment)
+        # The snapshot is in plain text, and a disk keeps the blocks of a deleted file.
+        parent = local[0] if local and sealing.recipients is None else access.scratch()
         with running_source(reached.options, clock=clock, is_named=connection.names_etcd) as chosen:
             call.reporting.note(chosen.why, endpoint=str(chosen.endpoint))
             with call.progress() as progress:
                 rotation = rotate(
-                    destinations, chosen.source, options,
+                    places, chosen.source, options,
                     staging_parent=parent, disk=LocalDisk(), clock=clock, progress=progress,
                 )  # fmt: skip
     call.show(as_data(rotation), lambda: as_text(rotation))
@@ -249,10 +251,12 @@ def _strangers(cleanup: Cleanup) -> list[str]:
     )
 
 
-def _open(text: str, environment: Mapping[str, str], stack: ExitStack) -> Destination:
-    where = parse_location(text)
-    store = stack.enter_context(opened_store(where, Access.from_arguments((), environment)))
-    return Destination(store, Path(where.path) if where.scheme == "file" else None)
+def _open(location: str, access: Access, stack: ExitStack) -> Destination | Arrival:
+    """The destination, or its failure: a disk that is not mounted must not cost the other places their backups."""
+    try:
+        return stack.enter_context(opened_plain_destination(location, access))
+    except errors.StorageAbsent as problem:
+        return Arrival(location, failure=problem)
 
 
 def _kept_for(text: str, reporting: Reporting) -> timedelta:

@@ -32,6 +32,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.result import show, show_text
 from backstay.cli.output.tables import pairs
 from backstay.durable import LocalDisk
+from backstay.durable.mounts import require_mounted
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.resolve.clusters import host_root, reach
@@ -113,6 +114,7 @@ def command(
     """
     clock = SystemClock()
     path = resolve_target(file, clock)
+    require_mounted(path.parent)
     check_target(path, 0, replaces=replaces)
     if source is not None:
         _save_stored(source, path, unpacking, skip_hash_check, replaces, dry_run, output, reporting)

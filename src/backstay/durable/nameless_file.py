@@ -1,0 +1,166 @@
+"""Temporary files without a name. The kernel removes them however the process ends, so they may hold plain Secrets.
+
+Such a file is on the disk of its directory, with two exceptions while memory is plentiful: that disk has no room, or it is
+etcd's disk, where our writes would delay those of etcd.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.durable.disk import LocalDisk
+from backstay.durable.free_space import require_room
+from backstay.durable.os_errors import translated
+from backstay.durable.pacing import STEP_BYTES, freed_in_steps, is_paced
+from backstay.durable.room import ALWAYS_IN_MEMORY_BYTES, MOVE_SCRATCH, grant_room
+from backstay.durable.unsupported_operations import warn
+from backstay.runtime.closeable import Closing
+from backstay.runtime.memory import available_memory
+
+if TYPE_CHECKING:
+    from _typeshed import ReadableBuffer
+
+_UNTOUCHED_MEMORY_BYTES = 512 << 20
+
+
+def spare_memory(held_bytes: int = 0) -> int:
+    """How large a file in memory may become, of which `held_bytes` are there already. A run has up to three such files."""
+    return max(0, available_memory() + held_bytes - _UNTOUCHED_MEMORY_BYTES) // 4
+
+
+class NamelessFile(io.FileIO):
+    """A temporary file that begins in memory, and moves to the disk of `directory` when it grows. Raises `OSError`.
+
+    The move keeps the descriptor, but not its copies. So a caller that does not use `write` settles the place first, with
+    `require`, `expect` or `move_to_disk`.
+    """
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.is_in_memory = hasattr(os, "memfd_create")
+        self._settled_bytes = ALWAYS_IN_MEMORY_BYTES
+        super().__init__(os.memfd_create("backstay") if self.is_in_memory else _create_on_disk(directory), "r+")
+
+    @property
+    def path(self) -> Path:
+        """Where this process can open the file again."""
+        return Path(f"/dev/fd/{self.fileno()}")
+
+    def require(self, size: int, what: str, *, can_wait: bool = False) -> None:
+        """Settle the place for `size` bytes of `what`. Raises `TARGET_FULL` if neither disk nor memory has room."""
+        require_room(self.directory, 0, what, largest_file_bytes=size)
+        with translated(self.directory):
+            self.expect(size, can_wait=can_wait)
+        try:
+            require_room(self.directory, size, what, next_step=MOVE_SCRATCH, can_wait=can_wait)
+        except errors.TargetFull as problem:
+            if not self.is_in_memory:
+                raise
+            warn(f"{problem.what}, so it is kept in memory; {MOVE_SCRATCH}")
+
+    def expect(self, size: int, *, can_wait: bool = False) -> None:
+        """Settle the place for about `size` bytes."""
+        if size > self._settled_bytes:
+            self._settled_bytes = size
+            if size > spare_memory() or self._suits_disk(size, can_wait=can_wait):
+                self.move_to_disk()
+
+    def write(self, data: ReadableBuffer, /) -> int:
+        """Write all of `data`."""
+        view = memoryview(data)
+        if self.is_in_memory and (end := self.tell() + len(view)) > self._settled_bytes:
+            self._settled_bytes = end + STEP_BYTES
+            most = spare_memory(self.tell())
+            if end > most or self._suits_disk(most):
+                self.move_to_disk()
+        LocalDisk().write(self.fileno(), [view])
+        return len(view)
+
+    def move_to_disk(self) -> None:
+        """Continue on the disk."""
+        if not self.is_in_memory:
+            return
+        size = os.fstat(self.fileno()).st_size
+        grant_room(self.directory, size)
+        with io.FileIO(_create_on_disk(self.directory), "r+") as moved:
+            for offset in range(0, size, STEP_BYTES):
+                LocalDisk().write(moved.fileno(), [os.pread(self.fileno(), STEP_BYTES, offset)])
+            moved.seek(self.tell())
+            os.dup2(moved.fileno(), self.fileno(), inheritable=False)
+        self.is_in_memory = False
+
+    def pace_other_writers(self) -> None:
+        """For code that writes to the descriptor itself: on etcd's disk, each of its writes waits for the disk."""
+        if not self.is_in_memory and is_paced(self.fileno()):
+            with io.FileIO(os.open(self.path, os.O_RDWR | os.O_DSYNC), "r+") as paced:
+                os.dup2(paced.fileno(), self.fileno(), inheritable=False)
+
+    def close(self) -> None:
+        """Free the file, unless somebody has opened it again. Idempotent."""
+        if self.closed or self.is_in_memory:
+            super().close()
+            return
+        with freed_in_steps(self.path):
+            super().close()
+
+    def _suits_disk(self, size: int, *, can_wait: bool = False) -> bool:
+        try:
+            require_room(self.directory, size, "a temporary file", can_wait=can_wait)
+        except errors.TargetFull:
+            return False
+        return os.access(self.directory, os.W_OK) and not is_paced(self.directory)
+
+
+def _create_on_disk(directory: Path) -> int:
+    import tempfile  # slow to import, and small files do not need it
+
+    with tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as file:
+        return os.dup(file.fileno())
+
+
+class DrillDisk(LocalDisk, Closing):
+    """The disk for a data directory that is thrown away. Its files have no name, and exist until `close`.
+
+    Directories get only links to descriptors of this process. etcd follows them, and after a kill they lead nowhere.
+    """
+
+    def __init__(self) -> None:
+        self._files: list[NamelessFile] = []
+        self._next: NamelessFile | None = None
+
+    def require_database(self, directory: Path, size: int, *, beside_bytes: int = 0) -> None:
+        """Find room for the database, which is the next file that a restore creates, and for other files. Raises `TARGET_FULL`."""
+        self._next = self._new_file(directory)
+        self._next.require(size, "the drill's database", can_wait=True)
+        on_disk = 0 if self._next.is_in_memory else size
+        require_room(directory, on_disk + beside_bytes, "the drill", next_step=MOVE_SCRATCH, can_wait=True)
+
+    def create(self, path: Path, mode: int) -> int:
+        if not os.path.isdir("/proc/self/fd"):
+            return super().create(path, mode)
+        file = self._next or self._new_file(path.parent)
+        self._next = None
+        path.symlink_to(Path("/proc/self/fd").resolve() / str(file.fileno()))
+        return os.open(file.path, os.O_RDWR | os.O_CLOEXEC)  # a mere copy would keep the caller's lock from etcd
+
+    def publish(self, temporary: Path, final: Path) -> None:
+        os.rename(temporary, final)
+
+    def sync(self, descriptor: int) -> None:
+        """Nothing has to survive a power cut."""
+
+    def sync_directory(self, path: Path) -> None:
+        """Nothing has to survive a power cut."""
+
+    def close(self) -> None:
+        """Free the files. Idempotent."""
+        for file in self._files:
+            file.close()
+
+    def _new_file(self, directory: Path) -> NamelessFile:
+        self._files.append(NamelessFile(directory))
+        return self._files[-1]

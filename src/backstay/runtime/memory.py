@@ -1,0 +1,65 @@
+"""How much memory this process can still get, and whom the kernel kills first when there is none."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+HIGHEST_OOM_SCORE = 1000
+
+
+def raise_oom_score() -> None:
+    """Let the kernel kill this process and its children before etcd. That needs no privilege, so it works in pods too."""
+    with contextlib.suppress(OSError):  # only Linux has the score
+        Path("/proc/self/oom_score_adj").write_text(str(HIGHEST_OOM_SCORE), encoding="ascii")
+
+
+def is_in_memory(descriptor: int) -> bool:
+    """Whether the file was made by `memfd_create`."""
+    return os.path.realpath(f"/proc/self/fd/{descriptor}").startswith("/memfd:")
+
+
+def available_memory(root: Path = Path("/")) -> int:
+    """The bytes that both the machine and the control groups of this process have left; 0 if that is unknown."""
+    of_machine = _figures(root / "proc/meminfo").get("MemAvailable:", 0) << 10
+    return max(0, min([of_machine, *_left_in_control_groups(root)]))
+
+
+def _left_in_control_groups(root: Path) -> Iterator[int]:
+    """Each limit, less the memory that the kernel cannot reclaim. In a container, the top directory is its own group."""
+    top = root / "sys/fs/cgroup"
+    for line in _text(root / "proc/self/cgroup").splitlines():
+        _, controllers, path = line.split(":", 2)
+        own = Path(path.lstrip("/"))
+        for group in (own, *own.parents):
+            if not controllers:
+                yield from _left_in_version_2(top / group)
+            elif "memory" in controllers.split(","):
+                yield from _left_in_version_1(top / "memory" / group)
+
+
+def _left_in_version_2(group: Path) -> Iterator[int]:
+    for name in ("memory.max", "memory.high"):
+        if (limit := _text(group / name).strip()).isdecimal():
+            used = _figures(group / "memory.stat")
+            yield int(limit) - used.get("anon", 0) - used.get("shmem", 0)
+
+
+def _left_in_version_1(group: Path) -> Iterator[int]:
+    figures = _figures(group / "memory.stat")
+    if limit := figures.get("hierarchical_memory_limit"):
+        yield limit - figures.get("total_rss", 0) - figures.get("total_shmem", 0)
+
+
+def _figures(file: Path) -> dict[str, int]:
+    rows = map(str.split, _text(file).splitlines())
+    return {row[0]: int(row[1]) for row in rows if len(row) > 1 and row[1].isdecimal()}
+
+
+def _text(file: Path) -> str:
+    try:
+        return file.read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""

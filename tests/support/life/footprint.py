@@ -1,0 +1,109 @@
+"""The fourth promise: backstay leaves etcd its reserve, and keeps on a host only what the manual's table lists."""
+
+from __future__ import annotations
+
+import contextlib
+import fnmatch
+import os
+import re
+import threading
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.support.hosts.kubelet import DATA
+from tests.support.life.machine import USER, Machine
+from tests.support.samples.released_program import ROOT
+
+MARK = "marked-Vq7xK2mZp9Lw4Rt8"
+"""The value of a Secret. A ConfigMap has it too, because the API server may encrypt the Secret."""
+_SEARCHED = ("/var/lib", "/var/tmp", "/var/log", "/tmp", "/dev/shm", "/run", "/home", "/mnt")
+_SEARCHED_SETTINGS = ("/etc/backstay", "/etc/kubernetes", "/etc/systemd/system")
+_OF_OTHERS = (
+    *(DATA, "/var/lib/tmp", "/var/lib/application.log", "/var/lib/kubelet", "/var/lib/sudo", "/mnt/share/cron"),
+    *("/var/log/*.log", "/var/log/*.service", "/run/kubelet", "/run/sudo"),
+    *("/etc/kubernetes/pki", "/etc/kubernetes/manifests", "/etc/kubernetes/*.conf", "/etc/kubernetes/enc*"),
+    *(f"/home/{USER}/.bash*", f"/home/{USER}/.profile", f"/home/{USER}/.sudo*"),
+)
+_PLACEHOLDERS = {
+    "STATE": "/var/lib/backstay",
+    "SCRATCH": "/var/tmp",
+    "DATA": DATA,
+    "REPOSITORY": "[0-9a-f]" * 16 + "*",
+    "~": f"/home/{USER}",
+}
+_NOTES_BYTES = 2 << 20
+"""What the notes of backstay and the writes of the client may take in one step."""
+
+
+class Row(NamedTuple):
+    """A place in the table. A file there may have plain values, and may be one that no step leaves behind."""
+
+    pattern: str
+    is_plain: bool
+    is_unfinished: bool = False
+
+
+def table_of_manual() -> list[Row]:
+    section = (ROOT / "docs/reference/host.md").read_text().split("\n## ")[1]
+    rows = []
+    for line in section.splitlines():
+        if line.startswith("| `"):
+            where, _, _, values, _ = (cell.strip() for cell in line.strip("|").split("|"))
+            where = re.sub("|".join(_PLACEHOLDERS), lambda name: _PLACEHOLDERS[name[0]], where)
+            rows += [Row(pattern, values == "plain", ".part-" in pattern) for pattern in re.findall("`(.+?)`", where)]
+    return rows
+
+
+def faults_of_files(root: Path, *, is_after_kill: bool = False) -> Iterator[str]:
+    """What is wrong with the files below `root`. A killed run may leave unfinished files, but not with the mark."""
+    rows = [*table_of_manual(), Row("/mnt", is_plain=False)]
+    for name, content in _files(root):
+        row = next((row for row in rows if _is_within(name, row.pattern)), None)
+        if row is None:
+            yield f"the manual does not list {name}"
+        elif MARK.encode() in content and (row.is_unfinished or not row.is_plain):
+            yield f"{name} has the Secret in plain text"
+        elif name.startswith("/var/tmp/") and not is_after_kill:
+            yield f"{name} was left behind"
+
+
+def _files(root: Path) -> Iterator[tuple[str, bytes]]:
+    for top in (*_SEARCHED, *_SEARCHED_SETTINGS):
+        for directory, _, names in os.walk(f"{root}{top}"):
+            for file in (Path(directory, name) for name in names):
+                name = f"/{file.relative_to(root)}"
+                if not file.is_symlink() and file.is_file() and not any(_is_within(name, one) for one in _OF_OTHERS):
+                    with contextlib.suppress(FileNotFoundError):  # an archive is at work
+                        yield name, file.read_bytes()
+
+
+def _is_within(name: str, pattern: str) -> bool:
+    return fnmatch.fnmatchcase(name, pattern) or fnmatch.fnmatchcase(name, f"{pattern}/*")
+
+
+@contextlib.contextmanager
+def watched_reserve(machines: Iterable[Machine]) -> Iterator[list[str]]:
+    """After the block, the list has the machines on which etcd's reserve has shrunk, even for a moment."""
+    disks = {machine.name: machine.path("/var/lib") for machine in machines}
+    before = {name: _free_reserve(disk) for name, disk in disks.items()}
+    touched: list[str] = []
+    is_over = threading.Event()
+
+    def watch() -> None:
+        while not touched and not is_over.wait(0.01):
+            touched.extend(name for name, disk in disks.items() if _free_reserve(disk) < before[name] - _NOTES_BYTES)
+
+    with ThreadPoolExecutor(1) as thread:
+        watching = thread.submit(watch)
+        try:
+            yield touched
+        finally:
+            is_over.set()
+        watching.result()
+
+
+def _free_reserve(disk: Path) -> int:
+    figures = os.statvfs(disk)
+    return min(figures.f_bavail * figures.f_frsize, figures.f_blocks * figures.f_frsize // 5, 256 << 20)
