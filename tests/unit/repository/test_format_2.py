@@ -12,9 +12,12 @@ import pytest
 
 from backstay import errors
 from backstay.backups.copy.transfer import copy_repository
+from backstay.backups.create.host_state import WriterState
+from backstay.backups.repair.recovery_kit import open_remains
 from backstay.backups.retention.sweep import plan_sweep
 from backstay.crypto.object_encryption import ObjectClass, SealWriter, decode_header
 from backstay.crypto.signatures import SigningKey, read_document
+from backstay.durable import LocalDisk
 from backstay.formats.break_kind import BreakKind
 from backstay.repository.compression import pack
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
@@ -141,6 +144,17 @@ def test_a_damaged_hold_is_reported_and_stops_a_sweep_but_hides_no_break(repo: S
     assert ["cannot be read" in finding.evidence for finding in hold_findings(opened, "near")] == [True, False]
     with pytest.raises(errors.ObjectDamaged):
         plan_sweep(opened, now=repo.now)
+
+
+@pytest.mark.parametrize("format", [1, 2])
+def test_a_break_is_still_known_when_all_trust_documents_are_lost(format: int, tmp_path: Path) -> None:
+    repo = documented_repository(format)
+    whole = repo.repository()
+    (hold,) = open_breaks(whole)
+    for blob in repo.store.list("trust/"):
+        repo.store.delete(blob.name)
+    remains = open_remains(repo.store, whole.id, [repo.root.public], (), WriterState(tmp_path, whole.id, LocalDisk()))
+    assert [found.id for found in open_breaks(remains)] == [hold.id]
 
 
 def test_the_salt_of_a_manifest_is_32_random_bytes() -> None:
