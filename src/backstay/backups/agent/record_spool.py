@@ -18,7 +18,7 @@ from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import RUN_KILLED
 from backstay.durable import Disk, rewrite
 from backstay.durable.state_directory import StateDirectory
-from backstay.repository.document_fields import Fields
+from backstay.repository.document_fields import NEWEST_FORMAT, Fields
 from backstay.repository.record.entries import STALE, Entry, Kind, decode_entry, encode_entry
 from backstay.repository.record.events import record
 from backstay.runtime.workers import Workers
@@ -77,7 +77,8 @@ class RecordSpool:
         try:
             stored = json.loads(self._file.read_bytes())
             return {
-                name: [decode_entry(Fields(entry, str(self._file))) for entry in own] for name, own in stored.items()
+                name: [decode_entry(Fields(entry, str(self._file), NEWEST_FORMAT)) for entry in own]
+                for name, own in stored.items()
             }
         except (OSError, ValueError, TypeError, AttributeError, errors.BackstayError):
             return {}
