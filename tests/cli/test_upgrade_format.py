@@ -32,7 +32,8 @@ def test_the_plan_names_the_hosts_that_write_and_needs_no_key(cli: RepositoryCli
     assert {host["label"]: bool(host["last_backup"]) for host in plan["writers"]} == {"cp1": True, "cp2": False}
     assert cli.run("repair", cli.place, "--upgrade-format", "--dry-run") == 0
     assert "cp2" in cli.out
-    assert max(map(len, cli.out.splitlines())) <= 80
+    assert str(cli.place) in cli.out
+    assert max(map(len, cli.out.replace(str(cli.place), "").splitlines())) <= 80
     assert files_in(cli.place) == before
 
 
@@ -51,6 +52,7 @@ def test_without_the_root_key_or_a_yes_nothing_changes(cli: RepositoryCli, monke
     refusals: dict[str, tuple[object, ...]] = {
         "you need the root key": ("--upgrade-format", "--yes"),
         "not the root key": ("--upgrade-format", "--yes", "--root-key", other_kit),
+        "give the recovery kit": ("--upgrade-format", "--yes", "--root-key", cli.key),
         "did not confirm": ("--upgrade-format", "--root-key", cli.kit),
         "cannot be combined": ("--upgrade-format", "--yes", "--root-key", cli.kit, "--from", "live"),
         "only for --upgrade-format": ("--root-key", cli.kit),
@@ -70,6 +72,17 @@ def test_a_copy_gets_its_format_from_its_original(cli: RepositoryCli) -> None:
     cli.upgrade_format()
     cli.json("copy", cli.place, copy)
     assert cli.json("repair", copy, "--upgrade-format", "--dry-run")["from_format"] == 2
+
+
+def test_a_copy_that_another_host_has_switched_too_stays_a_copy(cli: RepositoryCli) -> None:
+    copy = cli.directory / "copy"
+    copy.mkdir()
+    cli.json("copy", cli.place, copy)
+    laptop = cli.directory / "laptop"
+    cli.upgrade_format()
+    switched = cli.json("repair", copy, "--upgrade-format", "--root-key", cli.kit, "--yes", "--state-dir", laptop)
+    assert switched["changed"]
+    assert cli.run("copy", cli.place, copy) == 0
 
 
 def test_the_switch_does_not_hide_a_lost_revocation(cli: RepositoryCli) -> None:

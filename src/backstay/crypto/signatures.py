@@ -57,10 +57,10 @@ class SigningKey:
         return Ed25519PrivateKey.from_private_bytes(self.seed)
 
 
-def read_signing_keys(text: str, where: str) -> tuple[SigningKey, ...]:
+def read_signing_keys(text: str, where: str, *, if_none: str = "") -> tuple[SigningKey, ...]:
     """The signing keys in a text such as a recovery kit. They may be quoted, indented or split over lines (`pasted_keys`).
 
-    Raises `SIGNING_KEY_INVALID`, also if the text has no signing key.
+    Raises `SIGNING_KEY_INVALID`, also if the text has no signing key. `if_none` is the next step for that case.
     """
     found = []
     for digits, line in keys_in(text, SIGNING_KEY, SIGNING_DIGITS):
@@ -77,14 +77,14 @@ def read_signing_keys(text: str, where: str) -> tuple[SigningKey, ...]:
         found.append(SigningKey(bytes.fromhex(digits)))
     if not found:
         raise errors.SIGNING_KEY_INVALID.error(
-            "the file has no signing key", where=where, why=f"no line contains {SIGNING_KEY}..."
+            "the file has no signing key", where=where, why=f"no line contains {SIGNING_KEY}...", next_step=if_none
         )
     return tuple(found)
 
 
-def read_signing_key(text: str, where: str) -> SigningKey:
-    """The only key in a text. Raises `SIGNING_KEY_INVALID`."""
-    keys = read_signing_keys(text, where)
+def read_signing_key(text: str, where: str, *, if_none: str = "") -> SigningKey:
+    """The only key in a text. Raises as `read_signing_keys` does."""
+    keys = read_signing_keys(text, where, if_none=if_none)
     if len(keys) > 1:
         raise errors.SIGNING_KEY_INVALID.error(
             "the file must have only one signing key",

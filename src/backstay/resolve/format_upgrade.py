@@ -32,6 +32,7 @@ class WritingHost(NamedTuple):
 class FormatUpgrade:
     """The plan of a switch from the format `before` to the format `after`, which the `hosts` must support."""
 
+    location: str
     before: int
     after: int
     hosts: tuple[WritingHost, ...]
@@ -50,20 +51,22 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
     last_backups = {point.writer: point.time for point in read_catalogue(repository).require_sound().points}
     writers = (writer for writer in repository.trust.writers if writer.revoked is None)
     hosts = tuple(WritingHost(writer, last_backups.get(writer.key)) for writer in writers)
-    plan = FormatUpgrade(before=repository.format, after=NEWEST_FORMAT, hosts=hosts)
+    plan = FormatUpgrade(location=repository.store.location, before=repository.format, after=NEWEST_FORMAT, hosts=hosts)
     if plan.is_needed and is_only_copy(state_of(access, repository), access):
         raise errors.USAGE.error(
             "this repository is a copy, and gets its format from its original",
             where=repository.store.location,
-            why="after a switch of its own, the original could no longer be copied to it",
+            why="after a switch of its own, it could differ from the original, and take no more copies",
             next_step="switch the original, and copy it again",
         )
     return plan
 
 
-def upgrade_format(
-    repository: Repository, plan: FormatUpgrade, root: SigningKey, access: Access, now: datetime
-) -> None:
-    """Carry out `plan`. Raises the errors of `put_trust`."""
-    put_trust(repository, root, now=now, format=plan.after)
+def upgrade_format(repository: Repository, plan: FormatUpgrade, root: SigningKey, access: Access) -> None:
+    """Carry out `plan`. Raises the errors of `put_trust`.
+
+    The document repeats the time of the one before it, so it has the same bytes wherever it is made. Only the host that makes a
+    copy knows it as one: if another host switches both the copy and its original, they must still be equal.
+    """
+    put_trust(repository, root, now=repository.trust.time, format=plan.after)
     remember_trust(access, repository)

@@ -463,7 +463,8 @@ def read_root_key(path: Path) -> SigningKey:
     """The root key in a recovery kit, or in its own file. Raises `SIGNING_KEY_INVALID`."""
     from backstay.crypto.signatures import read_signing_key
 
-    return read_signing_key(read_identity(path, "--root-key", errors.SIGNING_KEY_INVALID), str(path))
+    text = read_identity(path, "--root-key", errors.SIGNING_KEY_INVALID)
+    return read_signing_key(text, str(path), if_none="give the recovery kit of this repository with --root-key FILE")
 
 
 def state_of(access: Access, repository: Repository, key: SigningKey | None = None) -> WriterState:

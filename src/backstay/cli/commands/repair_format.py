@@ -30,7 +30,7 @@ def switch_format(call: RepositoryCall, root_key: Path | None) -> None:
                     "without it",
                 )
             call.confirm(f"{_plan_text(plan)}\n\nAre all these hosts upgraded, so that the format can be switched?")
-            upgrade_format(opened, plan, root, call.access, call.now())
+            upgrade_format(opened, plan, root, call.access)
     call.show(_as_data(plan, is_change=is_change), lambda: _as_text(plan, call))
 
 
@@ -45,12 +45,13 @@ def _as_data(plan: FormatUpgrade, *, is_change: bool) -> dict[str, Plain]:
 def _plan_text(plan: FormatUpgrade) -> str:
     rows = [(writer.label, f"{last:%Y-%m-%d %H:%M} UTC" if last else "none") for writer, last in plan.hosts]
     return (
-        f"Switch the repository from format {plan.before} to format {plan.after}.\n"
+        f"Switch this repository from format {plan.before} to format {plan.after}:\n  {plan.location}\n"
         "This adds one small file, and rewrites no backup. It cannot be undone.\n\n"
         "backstay 0.7.0 and earlier then make no backup here, and restore none.\n"
         "These hosts write to the repository, and need a later release:\n\n"
         f"{columns(('HOST', 'LAST BACKUP'), rows)}\n\n"
-        "So does every machine or image that only restores or copies it."
+        "So does every machine or image that only restores or copies it.\n"
+        "A running service keeps its old release until you restart it."
     )
 
 
