@@ -80,4 +80,4 @@ def test_a_dead_copy_makes_the_cluster_be_read_no_more_often_than_needed() -> No
     assert ill.reads <= well.reads + 2
     full = SimulatedClock([Outage("far", START, START + hours * 3600, FULL)])
     Simulation(full, TIER).until(START + hours * 3600)
-    assert full.reads <= 2 * well.reads + 8
+    assert full.reads <= well.reads + 8

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.alerts import read_etcd_health, sent_alerts
-from backstay.backups.agent.due import Triggers
+from backstay.backups.agent.due import Triggers, working_copies
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.metrics import (
     AGENT,
@@ -25,6 +25,7 @@ from backstay.backups.agent.own_maintenance import expecting_drills, is_due, mai
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
 from backstay.backups.agent.stalled_archives import stalled_archives
+from backstay.backups.agent.status import RUN_KILLED
 from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports
@@ -167,7 +168,15 @@ class AgentRun(BaseRun):
     def _report_killed_run(self) -> None:
         if began := self._journal.unfinished_attempt(self.role):
             self._verdict.note_killed_run(began)
+            self._pause_after_killed_run(began)
         super()._report_killed_run()
+
+    def _pause_after_killed_run(self, began: datetime) -> None:
+        """Count it as a failure. Whatever has killed it, such as a lack of memory, would else happen every minute."""
+        copies = {name: self._memory.of(name).after_killed_run(began, RUN_KILLED.code) for name in self._cluster.places}
+        self._save_memory(replace(self._memory, copies=copies), before=self._memory)
+        if not working_copies(copies):  # the retry takes the place of the request
+            self._journal.clear_attempted_request(self.role)
 
     def _finish_failed_run(self) -> None:
         self.watch_etcd()

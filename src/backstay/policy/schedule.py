@@ -121,6 +121,7 @@ def next_run(
     now: datetime,
     timing: Timing = USUAL,
     scheduled: Callable[[datetime], datetime] | None = None,
+    earliest_retry: datetime | None = None,
 ) -> NextRun:
     """When the next run starts; `start` is in the past if the run is overdue. `runs` are runs that have ended.
 
@@ -144,6 +145,7 @@ def next_run(
         first = timing.first_retry
         pause = min(first * 2 ** min(len(failed) - 1, 10), max(first, longest_pause))
         start, why = max(run.ended for run in failed) + pause, Why.RETRY
+        start = max(start, earliest_retry or start)
     holds = None if deadline is None else max(start, now) + allowance(past, rpo, timing) <= deadline
     return NextRun(start, why, deadline, holds)
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 import signal
 from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -213,3 +215,23 @@ def test_a_run_remembers_everything_although_a_later_release_has_added_fields(ho
     for file in (paths.alert("agent"), *paths.path.glob("runs-*")):
         file.write_text(json.dumps(json.loads(file.read_text(), object_hook=add_field)))
     assert (host.journal.load(), host.problems(BACKUPS)) == before
+
+
+@pytest.mark.parametrize("is_requested", [False, True])
+def test_killed_runs_wait_longer_each_time_but_a_new_request_does_not(host: Host, is_requested: bool) -> None:
+    start = datetime.now(UTC)
+    read = mock.Mock(side_effect=Terminated)
+    host.replace(READ, read)
+    host.replace(VERDICT, lambda *_: None)
+
+    def is_tried(minute: int) -> bool:
+        host.replace("runtime.clock.SystemClock.now", lambda _: start + timedelta(minutes=minute))
+        read.reset_mock()
+        host.run()
+        return read.called
+
+    if is_requested:
+        host.journal.request()
+    assert list(filter(is_tried, range(10))) == [0, 1, 2, 4, 8]
+    host.journal.request()
+    assert is_tried(10)

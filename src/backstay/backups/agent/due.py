@@ -17,6 +17,8 @@ OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS))
 
 _JOINS_EARLY = 10
 """A copy that is due within a tenth of its interval gets its backup now, together with the others."""
+_LONGER_WHILE_FRESH = 5
+"""While another copy has a fresh backup, a retry is worth less, and waits so many times longer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,9 +74,26 @@ def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime
             now,
             timing,
             None if promised.schedule is None else partial(promised.scheduled, name),
+            _earliest_retry(promised, name, copy, now, is_fresh=is_fresh),
         )
         for name, copy in copies.items()
     }
+
+
+def _earliest_retry(
+    promised: Promised, name: str, copy: CopyMemory, now: datetime, *, is_fresh: bool
+) -> datetime | None:
+    """Keeps a lasting fault from becoming a lasting load on etcd. None if the failures have cost no snapshot.
+
+    The pause is as long as the fault has lasted, so it grows however seldom a timer starts the run, and however long a run takes.
+    It ends with the next regular backup, which reads the cluster anyway.
+    """
+    last = max(copy.until(now).runs, key=lambda run: run.started, default=None)
+    if copy.wasted_since is None or last is None:
+        return None
+    pause = (last.started - copy.wasted_since) * (_LONGER_WHILE_FRESH if is_fresh else 1)
+    regular = promised.scheduled(name, last.started) if promised.schedule else last.started + promised.interval
+    return min(last.ended + pause, regular)
 
 
 def _due_by_time(promised: Promised, plans: Mapping[str, NextRun], now: datetime) -> dict[str, Why]:

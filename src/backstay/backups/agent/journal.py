@@ -58,6 +58,8 @@ class CopyMemory:
     """Where the copy is. Empty in files of earlier releases."""
     has_failed_drill: bool = False
     """Whether the last drill of this host has failed."""
+    wasted_since: datetime | None = None
+    """Since when each attempt has read the cluster in vain, or was killed. A place that does not answer costs no snapshot."""
 
     @property
     def last_good(self) -> Run | None:
@@ -86,13 +88,22 @@ class CopyMemory:
         """
         return replace(self, runs=tuple(run for run in self.runs if run.started <= now))
 
-    def after(self, run: Run, problem: str) -> CopyMemory:
+    def after(self, run: Run, problem: str, *, is_wasted: bool = False) -> CopyMemory:
         """Add a run. Only the runs that the schedule needs are kept."""
         runs = [*self.until(run.started).runs, replace(run, problem=problem)]
         good = sorted((earlier for earlier in runs if earlier.good), key=lambda earlier: earlier.started)[-RECENT_RUNS:]
         failed = [earlier for earlier in runs if not earlier.good][-_FAILURES:]
         seen = max(filter(None, (self.seen, *(earlier.started for earlier in self.runs), run.started)))
-        return replace(self, runs=(*good, *failed), problem=problem, seen=seen)
+        wasted_since = min(self.wasted_since or run.started, run.started) if is_wasted else None
+        return replace(self, runs=(*good, *failed), problem=problem, seen=seen, wasted_since=wasted_since)
+
+    def after_killed_run(self, began: datetime, problem: str) -> CopyMemory:
+        """Add a run that was killed. The first one causes no pause, because the host may only have been restarted."""
+        if began == self.wasted_since or any(run.started >= began for run in self.runs):
+            return self  # it has stored its result, or was noted before
+        if self.wasted_since is None:
+            return replace(self, wasted_since=began)
+        return self.after(Run(began, began, good=False), problem, is_wasted=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,6 +225,12 @@ class RunJournal:
         with contextlib.suppress(OSError):
             self._paths.request.unlink()
 
+    def clear_attempted_request(self, role: str) -> None:
+        """Forget the request if the unfinished attempt began after it."""
+        with contextlib.suppress(OSError):
+            if self._paths.request.stat().st_mtime <= self._paths.attempt(role).stat().st_mtime:
+                self.clear_request()
+
     def begin_attempt(self, role: str, now: datetime) -> None:
         """Record that work begins. Call this with the lock."""
         with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the backup
@@ -290,6 +307,7 @@ def encode(memory: RunMemory) -> bytes:
                 "own": _text(copy.own),
                 "location": copy.location,
                 "failed_drill": copy.has_failed_drill,
+                "wasted_since": _text(copy.wasted_since),
             }
             for name, copy in memory.copies.items()
         },
@@ -335,6 +353,7 @@ def _copy(value: Mapping[str, Any]) -> CopyMemory:
         own=_time(value.get("own")),
         location=str(value.get("location", "")),
         has_failed_drill=bool(value.get("failed_drill")),
+        wasted_since=_time(value.get("wasted_since")),
     )
 
 

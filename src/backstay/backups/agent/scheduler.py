@@ -7,8 +7,7 @@
     store     make one backup at every place, independently
     check     every few hours, verify backups and mark old ones
 
-A failed place is tried again soon. While other places have a fresh backup, it is tried less often, because each try
-reads the cluster. If a place fails, the report has its error, and the run continues.
+If a place fails, the report has its error, and the run continues. `due` says when it is tried again.
 """
 
 from __future__ import annotations
@@ -208,7 +207,9 @@ class Agent(Generic[Source]):
             memory = replace(memory, source_problem=source_failure.kind.code if source_failure is not None else "")
         seconds = self._clock.monotonic() - read_from
         for name in plan.due:
-            remembered = _updated_memory(memory.of(name), outcomes.get(name), source_failure, taken, seconds)
+            remembered = _updated_memory(
+                memory.of(name), outcomes.get(name), source_failure, taken, seconds, was_read=name in ready
+            )
             memory = memory.with_copy(name, remembered)
         following = plans_of(self._promised, self._memory_of_copies(memory), self._clock.now())
         return AgentReport(
@@ -411,6 +412,8 @@ def _updated_memory(
     source_failure: errors.BackstayError | None,
     taken: datetime,
     seconds: float,
+    *,
+    was_read: bool,
 ) -> CopyMemory:
     problem = source_failure if outcome is None else outcome.failure
     # The duration comes from a monotonic clock, because the system clock may have been set meanwhile.
@@ -418,7 +421,9 @@ def _updated_memory(
     code = "" if problem is None else problem.kind.code
     if outcome is not None and any(finding.code == STALE for finding in outcome.findings):
         code = STALE  # it counts for no RPO, so it is repeated like a failed one
-    memory = memory.after(Run(taken, ended, good=not code), code)
+    # An etcd that did not answer has had no load, and needs its backup as soon as it is back.
+    is_wasted = was_read and problem is not None and problem.kind.exit_status is not ExitStatus.SOURCE_UNREACHABLE
+    memory = memory.after(Run(taken, ended, good=not code), code, is_wasted=is_wasted)
     if not code:
         memory = replace(memory, own=taken)
     if outcome is None or outcome.check is None:

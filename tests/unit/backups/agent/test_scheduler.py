@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -25,6 +26,7 @@ from backstay.backups.create.live_snapshot import read_cluster
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.tiers import BUILT_IN
@@ -414,3 +416,34 @@ def test_nothing_hangs_on_the_cluster_while_copies_are_stored(tmp_path: Path) ->
     assert found.saved.hash_kv is not None
     reading.__exit__(None, None, None)
     assert not list(tmp_path.iterdir())
+
+
+def minutes_of_snapshots(copies: list[FakeCopy], minutes: range) -> list[int]:
+    """When a timer that starts at these `minutes` reads the cluster, whose backups are nightly."""
+    day = timedelta(days=1)
+    nightly = replace(PROMISE, every=day, rpo=day + 60 * MINUTE, schedule=CronSchedule.parse(f"{NOW:%H:%M}"))
+    memory = RunMemory()
+    read = []
+    for minute in minutes:
+        counted = mock.Mock(side_effect=source)
+        agent = Agent(nightly, copies, counted, clock=SteppingClock(NOW + minute * MINUTE), workers=SequentialWorkers())
+        memory = decode(encode(agent.run(memory).memory))
+        read += [minute] * counted.call_count
+    return read
+
+
+def test_a_full_storage_soon_costs_no_snapshot_beside_the_nightly_one() -> None:
+    copies = [FakeCopy("near"), FakeCopy("far", storing=fails(errors.STORAGE_FULL))]
+    hours = [minute // 60 for minute in minutes_of_snapshots(copies, range(0, 80 * 60, 60))]
+    assert hours == [0, 1, 6, 24, 48, 72]
+
+
+def test_the_only_storage_is_tried_after_pauses_that_double_until_the_next_night() -> None:
+    copies = [FakeCopy("far", storing=fails(errors.STORAGE_FULL))]
+    assert minutes_of_snapshots(copies, range(0, 3000, 30)) == [0, 30, 60, 120, 240, 480, 960, 1440, 2880]
+
+
+def test_an_etcd_that_did_not_answer_gets_no_longer_pause() -> None:
+    down = mock.Mock(side_effect=errors.ENDPOINT_UNREACHABLE.error("it is down"))
+    agent = Agent(PROMISE, [FakeCopy("near")], down, clock=SteppingClock(), workers=SequentialWorkers())
+    assert agent.run(RunMemory()).memory.of("near").wasted_since is None
