@@ -9,9 +9,12 @@ from collections.abc import Iterator
 from contextlib import nullcontext, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
+from unittest import mock
 
 import pytest
 
+from backstay import errors
 from backstay.crypto.key_slots import read_identities
 from backstay.runtime.clock import SystemClock
 from tests.support.backups.assessed_host import FLAG, KEYS, AssessedHost
@@ -339,3 +342,80 @@ def test_recover_finds_keys_that_were_stored_by_path(host: AssessedHost) -> None
     write_keys(host, "aescbc:two:b")
     put(host, secrets("aescbc:two:b"))
     assert not host.plan("--from", "near", "--at", "latest")["unreadable"]
+
+
+@pytest.fixture
+def alerts(host: AssessedHost) -> Iterator[list[Any]]:
+    """The alerts of a host that has a complete backup, and whose kubelet ignores changes."""
+    received: list[Any] = []
+    host.plane.kubelet.pause()
+    host.plane.write_manifest("haproxy", ["haproxy"])
+    with web_hook(received) as hook:
+        host.environment["BACKSTAY_ALERT"] = hook
+        assert host.run("run", "--once") == 0, host.out
+        yield received
+
+
+def run_later(host: AssessedHost, monkeypatch: pytest.MonkeyPatch, **span: float) -> int:
+    monkeypatch.setattr(SystemClock, "now", lambda _: datetime.now(UTC) + timedelta(**span))
+    return host.run("run", "--once")
+
+
+@pytest.mark.parametrize("command", [("run", "--once"), ("backup", "near")])
+def test_a_backup_during_a_restart_is_incomplete_and_is_repeated_without_an_alert(
+    host: AssessedHost, alerts: list[Any], monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...]
+) -> None:
+    write_keys(host, RIGHT, "aesgcm:two:b")
+    manifest = host.plane.manifests / "kube-apiserver.yaml"
+    away = manifest.rename(host.place / "away")
+    assert host.run(*command) == 3
+    assert host.answers("complete")[0] == "no"
+    away.rename(manifest)
+    assert [run_later(host, monkeypatch, minutes=minutes) for minutes in (1, 11)] == [0, 0]
+    assert (host.answers("complete"), host.warnings(), alerts) == (["yes", "yes"], {}, [])
+
+
+def test_a_restart_of_etcd_sends_no_alert(
+    host: AssessedHost, alerts: list[Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_keys(host, RIGHT, "aesgcm:two:b")
+    away = (host.plane.manifests / "etcd.yaml").rename(host.place / "away")
+    with mock.patch("backstay.daemon.agent_run.read_cluster", side_effect=errors.ENDPOINT_UNREACHABLE.error("down")):
+        assert host.run("run", "--once") == 12
+        away.rename(host.plane.manifests / "etcd.yaml")
+        assert run_later(host, monkeypatch, minutes=1) == 12
+    assert [run_later(host, monkeypatch, minutes=minutes) for minutes in (3, 11)] == [0, 0]
+    assert alerts == []
+
+
+def test_a_removed_manifest_is_told_after_some_minutes_until_it_is_given_up(
+    host: AssessedHost, alerts: list[Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (host.plane.manifests / "haproxy.yaml").unlink()
+    assert [host.run("run", "--now"), host.run("run", "--now"), alerts] == [3, 3, []]
+    run_later(host, monkeypatch, minutes=6)
+    assert ["haproxy.yaml" in alert["text"] for alert in alerts] == [True]
+    host.add_setting(re.search(r"given_up = .*", host.warnings()["companion-left-out"]["remedy"])[0])
+    assert run_later(host, monkeypatch, minutes=7) == 0
+    assert (host.warnings(), len(alerts)) == ({}, 2)
+
+
+def test_an_empty_key_makes_even_the_first_backup_incomplete(host: AssessedHost) -> None:
+    key = host.plane.path(f"{PKI}/etcd/ca.key")
+    key.write_bytes(b"")
+    assert host.run("run", "--once") == 3
+    assert host.answers("complete") == ["no", "no"]
+    key.write_bytes(host.plane.path(f"{PKI}/apiserver-etcd-client.key").read_bytes())
+    assert host.run("run", "--once") == 0
+    assert host.answers("complete") == ["yes", "yes"]
+
+
+def test_a_new_machine_gets_the_manifest_that_the_newest_backup_has_lost(host: AssessedHost, alerts: list[Any]) -> None:
+    fill(host.plane, 5)
+    (host.plane.manifests / "kube-apiserver.yaml").unlink()
+    assert host.run("run", "--now") == 3
+    host.environment["BACKSTAY_HOST_ROOT"] = str(new := host.place / "new")
+    (new / "var/lib").mkdir(parents=True)
+    plan = host.plan("--from", "near", "--skip-preflight")
+    assert "kube-apiserver" in [component["name"] for component in plan["components"]]
+    assert any("last complete backup" in notice for notice in plan["notices"])

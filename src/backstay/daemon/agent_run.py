@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -29,7 +29,7 @@ from backstay.backups.agent.status import RUN_KILLED
 from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports
-from backstay.backups.assessment.checks import changed_keys
+from backstay.backups.assessment.checks import has_better_files, lacks_manifest
 from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 from backstay.config.model import Configuration
 from backstay.daemon.alerts import Alerts, archive_alarm
@@ -51,6 +51,8 @@ from backstay.telemetry import Reporter
 if TYPE_CHECKING:
     from backstay.backups.restore.restore import RestoredPoint
 
+_RESTART_TAKES = timedelta(minutes=5)
+
 
 class AgentRun(BaseRun):
     """The phases that `single_run` puts in order."""
@@ -62,6 +64,7 @@ class AgentRun(BaseRun):
         self._verdict = RunVerdict(self._cluster, self._promise, file, self._state, self._alerts)
         self._restored: RestoredPoint | None = None
         self._previous_backup: datetime | None = None
+        self._lacked_manifest = False
         self._alerts_in_heartbeat: list[str] | None = None
 
     def plan(self) -> AgentPlan:
@@ -82,6 +85,7 @@ class AgentRun(BaseRun):
     def alert_about_backups(self, report: AgentReport) -> None:
         """Tell about failed and missed backups, lost data and silent hosts, unless another host has done so."""
         self._read_heartbeats(copy.name for copy in report.outcomes if copy.failure is None)
+        self._alerts.is_restart_likely = self._notice_restart(report)
         self._alerts.tell_backups(report, self._missed_since(report.started))
         shared = [name for name in self._cluster.places if self._turns.is_shared(name)]
         self._alerts.tell_silent_hosts(self._turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
@@ -201,15 +205,38 @@ class AgentRun(BaseRun):
             clock=self._clock,
             workers=ThreadedWorkers(),
             find_triggers=lambda names: self._find_triggers(names, connect),
-            before_work=lambda: self._journal.begin_attempt(self.role, self._clock.now()),
+            before_work=self._begin_work,
             recheck=copies_to_recheck(self._state, self._cluster.name),
             turns=turns,
         )
 
+    def _begin_work(self) -> None:
+        self._journal.begin_attempt(self.role, self._clock.now())
+        self._lacked_manifest = lacks_manifest(self._copies[0].settings)
+
+    def _notice_restart(self, report: AgentReport) -> bool:
+        """Whether a person may be restarting a static pod as kubeadm's manual says: by moving its manifest away for a moment.
+
+        This lasts beyond the return of the manifest, because the pod has to start, and the backup has to be repeated.
+        """
+        now = self._clock.now()
+        since = self._memory.manifest_missed
+        if since is not None and since <= now < since + _RESTART_TAKES:
+            return True
+        if since is None and not report.due:
+            return False
+        is_away = self._lacked_manifest or lacks_manifest(self._copies[0].settings)
+        missed = (since or now) if is_away else None
+        if missed != since:
+            self._save_memory(replace(self._memory, manifest_missed=missed), before=self._memory)
+        return is_away and since is None
+
     def _find_triggers(self, names: Collection[str], connect: Callable[[], ConnectionOptions]) -> Triggers:
         """Look at the host and at etcd for what has outdated the last backups in these copies."""
         return Triggers(
-            changed_keys=[copy.name for copy in self._copies if copy.name in names and changed_keys(copy.settings)],
+            changed_files=[
+                copy.name for copy in self._copies if copy.name in names and has_better_files(copy.settings)
+            ],
             has_other_history=has_other_history(self._state, self._cluster.name, connect),
         )
 

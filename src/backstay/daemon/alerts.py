@@ -29,6 +29,7 @@ from backstay.backups.agent.alerts import (
     RETENTION,
     STALLED_ARCHIVE,
     TOPICS,
+    VERDICT,
     Alarm,
     Topic,
     alert_file,
@@ -160,6 +161,8 @@ class Alerts:
         self._of_errors = MAINTENANCE if access.is_given else BACKUPS
         self._is_expecting = False
         self.status = ExitStatus.OK
+        self.is_restart_likely = False
+        """While set, a new trouble that a restart may explain is only noted. A later run tells it, if it has lasted."""
         self.sent_elsewhere: frozenset[str] = frozenset()
         """The alerts that other hosts of the cluster have sent."""
 
@@ -252,7 +255,8 @@ class Alerts:
         """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""
         now, was_due = SystemClock().now(), False
         for receiver, alarm in self._alarms(topic).items():
-            if receiver in self._failed:  # each attempt can take half a minute
+            is_early = self.is_restart_likely and topic in (BACKUPS, PROMISES, VERDICT) and not alarm.last.codes
+            if is_early or receiver in self._failed:  # each failed attempt can take half a minute
                 if trouble is not None:
                     alarm.note(trouble, now)
                 continue

@@ -28,8 +28,8 @@ class Triggers:
     is_requested: bool = False
     has_other_history: bool = False
     """Whether the running etcd has left the history of the last backups, which then do not count."""
-    changed_keys: Collection[str] = ()
-    """The copies whose last backup lacks a key that the host has now."""
+    changed_files: Collection[str] = ()
+    """The copies whose last backup lacks a key or a manifest that the host has now."""
 
 
 def due_backups(
@@ -42,7 +42,7 @@ def due_backups(
     for name in working_copies(copies):
         if triggers.has_other_history:
             due[name] = Why.HISTORY
-        elif name in triggers.changed_keys:
+        elif name in triggers.changed_files:
             due[name] = Why.KEYS
     return due
 

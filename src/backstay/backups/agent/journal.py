@@ -113,6 +113,8 @@ class RunMemory:
     copies: Mapping[str, CopyMemory] = field(default_factory=dict)
     maintained: datetime | None = None
     source_problem: str = ""
+    manifest_missed: datetime | None = None
+    """When a run first found that the manifest of a static pod is away."""
 
     def of(self, name: str) -> CopyMemory:
         """The memory of the copy `name`; empty if there is none."""
@@ -292,6 +294,7 @@ def encode(memory: RunMemory) -> bytes:
         "format": _FORMAT,
         "maintained": _text(memory.maintained),
         "source_problem": memory.source_problem,
+        "manifest_missed": _text(memory.manifest_missed),
         "copies": {
             name: {
                 "runs": [[_text(run.started), _text(run.ended), run.good] for run in copy.runs],
@@ -327,6 +330,7 @@ def decode(data: bytes) -> RunMemory:
         copies={name: _copy(copy) for name, copy in value["copies"].items()},
         maintained=_time(value["maintained"]),
         source_problem=str(value["source_problem"]),
+        manifest_missed=_time(value.get("manifest_missed")),
     )
 
 

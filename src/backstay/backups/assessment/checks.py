@@ -6,12 +6,13 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay.backups.assessment.findings import findings_of
-from backstay.backups.assessment.last_report import AssessmentReport, read_report
-from backstay.backups.companions.paths import ENCRYPTION, PKI, TOKEN, has_cluster_keys, has_encryption_keys
+from backstay.backups.assessment.last_report import AssessmentReport, read_newest_report, read_report
+from backstay.backups.companions.paths import ENCRYPTION, MANIFEST, PKI, TOKEN, has_cluster_keys, has_encryption_keys
 from backstay.backups.create.settings import BackupSettings
 from backstay.errors.findings import Finding, Severity
 from backstay.formats.assessment import Answer, Assessment
 from backstay.repository.points.companions import CompanionFile, CompanionSet
+from backstay.runtime.clock import SystemClock
 
 if TYPE_CHECKING:  # `status` asks only for the changed keys
     from backstay.backups.create.live_snapshot import BackupSource
@@ -39,11 +40,14 @@ def assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -
 
 
 def _assess(current: Answer, store: OpenedStore, settings: BackupSettings) -> Assessed:
+    from backstay.backups.assessment.lost_files import lost_findings
     from backstay.backups.assessment.readable import Readable, check_readable
 
     companions, left_out = settings.read_companions()
     files = () if companions is None else companions.files
     lacking = [finding for finding in left_out if finding.subject not in settings.given_up]
+    report = _compare_files(files, read_newest_report(settings.report_file), settings)
+    lacking += lost_findings(report, settings, told={finding.subject for finding in lacking})
     readable, complete = Readable(Answer.UNKNOWN), Answer.UNKNOWN
     if current is not Answer.UNKNOWN or files:  # of a file alone, nobody knows where its keys are
         readable = check_readable(store, files, settings)
@@ -51,7 +55,7 @@ def _assess(current: Answer, store: OpenedStore, settings: BackupSettings) -> As
     if complete is Answer.YES and any(finding.severity > Severity.NOTE for finding in lacking_files(settings)):
         complete = Answer.UNKNOWN  # backstay.toml leaves files out, which `status` reports
     findings = (*findings_of(Assessment(current=current), settings.cluster), *readable.findings, *lacking)
-    report = AssessmentReport(findings=findings, secrets=readable.secrets, key_files=_hashes(files, _KEYS))
+    report = report._replace(findings=findings, secrets=readable.secrets)
     return Assessed(companions, Assessment(current, readable.answer, complete), report)
 
 
@@ -66,12 +70,48 @@ def lacking_files(settings: BackupSettings) -> list[Finding]:
     return [finding for finding in found if finding.code not in accepted and finding.subject not in settings.given_up]
 
 
-def changed_keys(settings: BackupSettings, kinds: Sequence[str] = _KEYS) -> list[str]:
+def changed_keys(settings: BackupSettings, kinds: Sequence[str]) -> list[str]:
     """The paths of the keys that this host's last backup does not have as they are now."""
     report = read_report(settings.report_file) if settings.report_file else None
     if report is None or (companions := settings.read_companions()[0]) is None:
         return []
     return [path for path, sha256 in _hashes(companions.files, kinds).items() if report.key_files.get(path) != sha256]
+
+
+def has_better_files(settings: BackupSettings) -> bool:
+    """Whether a new backup would have a key or a static pod that this host's last one lacks, or would miss fewer files."""
+    last = read_report(settings.report_file) if settings.report_file else None
+    if last is None or (companions := settings.read_companions()[0]) is None:
+        return False
+    new = _compare_files(companions.files, last, settings)
+    has_new_key = not new.key_files.items() <= last.key_files.items()
+    has_new_file = bool(last.expected) and not new.expected.keys() <= last.expected.keys()
+    return has_new_key or has_new_file or not last.lost.keys() <= new.lost.keys()
+
+
+def lacks_manifest(settings: BackupSettings) -> bool:
+    """Whether the manifest of a static pod is away now, or was away during this host's last backup."""
+    last = read_newest_report(settings.report_file)
+    if last is None or all(file.kind != MANIFEST for file in last.expected.values()):
+        return False
+    companions, _ = settings.read_companions()
+    new = _compare_files(companions.files if companions else (), last, settings)
+    return any(last.expected[path].kind == MANIFEST for path in (*last.lost, *new.lost))
+
+
+def _compare_files(
+    files: Sequence[CompanionFile], previous: AssessmentReport | None, settings: BackupSettings
+) -> AssessmentReport:
+    """What the report of a backup with `files` says about them."""
+    from backstay.backups.assessment.lost_files import find_lost
+    from backstay.backups.companions.usable import usable_files
+
+    expected = usable_files(files)
+    lost = {}
+    if previous is not None and settings.companions:
+        lost = find_lost(previous, expected, settings, SystemClock().now())
+        expected |= {path: previous.expected[path] for path in lost}
+    return AssessmentReport(findings=(), secrets=0, key_files=_hashes(files, _KEYS), expected=expected, lost=lost)
 
 
 def _hashes(files: Iterable[CompanionFile], kinds: Sequence[str]) -> dict[str, str]:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Mapping
+from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.assessment.findings import findings_of
-from backstay.durable import LocalDisk, write_durable
+from backstay.backups.companions.paths import UsableFile
+from backstay.durable import LocalDisk, is_temporary, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, Severity
 from backstay.formats.assessment import Assessment
@@ -25,6 +27,10 @@ class AssessmentReport(NamedTuple):
     key_files: Mapping[str, str]
     """The kind and the SHA-256 of each stored key, certificate and token, by its path."""
     backup: str = ""
+    expected: Mapping[str, UsableFile] = {}
+    """The usable files and the `lost` ones, which the next backup should have. Releases up to 0.7.0 have noted none."""
+    lost: Mapping[str, datetime] = {}
+    """Since when each of these paths is missed."""
 
 
 def report_file(state_directory: Path, cluster: str, copy: str) -> Path:
@@ -37,11 +43,19 @@ def save_report(file: Path | None, report: AssessmentReport, backup: str) -> Non
     if file is None:
         return
     findings = [[one.code, one.subject, one.evidence, one.remedy] for one in report.findings]
-    content = json.dumps({**report._asdict(), "findings": findings, "backup": backup}).encode()
-    with contextlib.suppress(OSError, errors.BackstayError):
-        file.unlink(missing_ok=True)
+    fields = {
+        **report._asdict(),
+        "findings": findings,
+        "backup": backup,
+        "expected": {path: usable._asdict() for path, usable in report.expected.items()},
+        "lost": {path: since.isoformat() for path, since in report.lost.items()},
+    }
+    try:
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        write_durable(LocalDisk(), file, content, mode=0o600)
+        rewrite(LocalDisk(), file, json.dumps(fields).encode(), mode=0o600)
+    except (OSError, errors.BackstayError):
+        with contextlib.suppress(OSError):
+            file.unlink()
 
 
 def read_report(file: Path) -> AssessmentReport | None:
@@ -52,9 +66,28 @@ def read_report(file: Path) -> AssessmentReport | None:
             Finding(code=code, severity=Severity.WARNING, subject=subject, evidence=evidence, remedy=remedy)
             for code, subject, evidence, remedy in fields["findings"]
         )
-        return AssessmentReport(findings, int(fields["secrets"]), dict(fields["key_files"]), str(fields["backup"]))
-    except (OSError, ValueError, KeyError, TypeError):
+        return AssessmentReport(
+            findings=findings,
+            secrets=int(fields["secrets"]),
+            key_files=dict(fields["key_files"]),
+            backup=str(fields["backup"]),
+            expected={
+                path: UsableFile(one["kind"], one["identity"]) for path, one in fields.get("expected", {}).items()
+            },
+            lost={path: datetime.fromisoformat(since) for path, since in fields.get("lost", {}).items()},
+        )
+    except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return None
+
+
+def read_newest_report(file: Path | None) -> AssessmentReport | None:
+    """The report about this host's last backup in any copy of the cluster. `file` is that of one copy."""
+    if file is None:
+        return None
+    with contextlib.suppress(OSError):
+        reports = (path for path in file.parent.iterdir() if not is_temporary(path.name))
+        file = max(reports, key=lambda path: path.stat().st_mtime_ns, default=file)
+    return read_report(file)
 
 
 def read_reports(state_directory: Path, cluster: str) -> dict[str, AssessmentReport]:

@@ -17,6 +17,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.companions.paths import ENCRYPTION, LAYOUTS, OTHER
 from backstay.backups.companions.places import Place, needed_kinds, places_of
+from backstay.backups.companions.usable import is_truncated
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.repository.points.companions import LARGEST_FILE, Companion, CompanionFile, CompanionSet
@@ -86,6 +87,8 @@ class _Finder:
     def __init__(self, root: Path, found: EtcdHost | None = None) -> None:
         self.files = HostFiles(root)
         self.kinds: dict[str, str] = {}
+        self.named: set[str] = set()
+        """The paths that a setting names, and the targets of such links."""
         self.is_forbidden = False
         self._found = found
         self._problems: list[Finding] = []
@@ -127,6 +130,8 @@ class _Finder:
         for place in (place for place in places if not place.is_too_large):
             for path in self._matches(place.pattern):
                 found.setdefault(path, place.kind)
+                if place.named_by:
+                    self.named.add(path)
             if place.named_by and not self.files.is_file(self._with_targets(place.pattern)[-1]):
                 missing.setdefault(place.pattern, place)
         examples = {place.kind: place.pattern for place in reversed(places)}
@@ -202,6 +207,15 @@ def _of_missing(place: Place) -> Finding:
     )
 
 
+def _of_truncated(file: CompanionFile) -> Finding:
+    return COMPANION_LEFT_OUT.at(
+        file.listed.path,
+        "the file is empty or cut short, so the backup has no usable copy of it",
+        remedy="do not restart the control plane, which may still have it in memory. Put the file back, from another host or an "
+        "earlier backup. If no restore needs it, add its path to `given_up` in backstay.toml",
+    )
+
+
 def _of_too_large(place: Place) -> Finding:
     return COMPANION_LEFT_OUT.at(
         place.pattern,
@@ -219,7 +233,9 @@ def _read(
     directories = {str(parent) for path in finder.kinds for parent in Path(path).parents}
     for path in sorted(finder.kinds.keys() - directories, key=os.fsencode):
         reader.add(path, finder.kinds[path], must=path in must)
-    findings = tuple(dict.fromkeys((*finder.findings, *reader.findings)))
+    needed = (file for file in reader.files if file.listed.path in finder.named or file.listed.path.endswith(".key"))
+    truncated = (file for file in needed if not file.listed.link and is_truncated(file.listed.kind, file.content))
+    findings = tuple(dict.fromkeys((*finder.findings, *reader.findings, *map(_of_truncated, truncated))))
     return CompanionSet(tuple(wanted), tuple(recipients), tuple(reader.files)), findings
 
 

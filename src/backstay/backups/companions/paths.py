@@ -31,6 +31,14 @@ _FILE, _DIRECTORY, _OPTIONAL = "File", "Directory", "DirectoryOrCreate"
 _UNITS = {"/etc/systemd/system": _OPTIONAL}
 
 
+class UsableFile(NamedTuple):
+    """The manifest of a static pod, a key, a certificate or a token."""
+
+    kind: str
+    identity: str
+    """The name of the pod, or else the SHA-256. A renamed file keeps it."""
+
+
 class CompanionLayout(NamedTuple):
     """One distribution. `needed` are the kinds of files that every restore needs.
 
@@ -90,12 +98,12 @@ LAYOUTS: Mapping[str, CompanionLayout] = {
 }
 """The layouts by name. `etcd` is any other etcd: a unit or a container, and a control plane that runs as units beside it."""
 
-_SERVICE_ACCOUNT_KEYS = ("/sa.key", "/service.key", "/serviceaccount.key")
+SERVICE_ACCOUNT_KEYS = ("/sa.key", "/service.key", "/serviceaccount.key")
 
 
 def has_cluster_keys(paths: Iterable[str]) -> bool:
     """Whether these companions are those of an API server. A host with only etcd has certificates too."""
-    return any("kube-apiserver" in path or path.endswith(_SERVICE_ACCOUNT_KEYS) for path in paths)
+    return any("kube-apiserver" in path or path.endswith(SERVICE_ACCOUNT_KEYS) for path in paths)
 
 
 def has_encryption_keys(kind: str, content: bytes) -> bool:

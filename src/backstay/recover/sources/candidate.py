@@ -154,6 +154,8 @@ class Candidate:
     """Whether its database counts even if its log or a backup contradicts it. A person chooses among what members serve."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """Reads the certificates and the configuration that were stored with the backup."""
+    is_incomplete: bool = False
+    """Whether its host has found that it lacks a file of the control plane."""
 
     @property
     def is_before_proven_break(self) -> bool:

@@ -13,10 +13,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from backstay import errors
+from backstay.backups.companions.usable import with_lost_files
 from backstay.backups.restore.restore import plan_restore, restore
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
+from backstay.formats.assessment import Answer
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import points_before_gaps, released_backups
 from backstay.history.spares import lineages_of_spares
@@ -152,7 +154,8 @@ class Backups:
             history=partial(open_state, self.repository, state) if state.window is not None else None,
             at_revision=at_revision,
             open_unread=partial(open_unread, self.repository, point) if is_backup and state.window is None else None,
-            companions=partial(self._companions, point),
+            companions=partial(self._completed_companions, point),
+            is_incomplete=point.assessment.complete is Answer.NO,
         )
 
     @contextmanager
@@ -211,6 +214,18 @@ class Backups:
             plan = plan_restore(point, directory / f"{state.point.id}.db", revision=state.revision)
             restore(point, plan, disk=LocalDisk(), clock=self.clock, entropy=os.urandom, progress=self.progress)
         return LocalSource(plan.target, fetched=directory)
+
+    def _completed_companions(self, point: Manifest) -> Sequence[CompanionFile]:
+        """The companions of `point`. If it has lost a manifest or a key, the last complete backup of its host adds what is gone."""
+        own = self._companions(point)
+        before = (one for one in self.points[: self.points.index(point)] if one.writer == point.writer)
+        complete = [one for one in before if one.assessment.complete in (Answer.YES, Answer.ELSEWHERE)]
+        if point.assessment.complete is not Answer.NO or not complete:
+            return own
+        try:
+            return with_lost_files(own, self._companions(complete[-1]))
+        except (errors.KeyUnavailable, *DAMAGE):
+            return own  # the plan says that the backup is incomplete
 
     def _companions(self, point: Manifest) -> Sequence[CompanionFile]:
         """The companions of `point`, or of the last backup before it that has any."""

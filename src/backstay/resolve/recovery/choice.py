@@ -64,6 +64,10 @@ from backstay.telemetry import Progress, Reporter
 from backstay.verdict.state import HERE
 
 GatherHost = Callable[[FilesOfNewHost | None], HostFacts]
+_INCOMPLETE = (
+    "this backup lacks a file of the control plane; a lost manifest or key comes from the last complete backup of its host, if "
+    "there is one"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +136,8 @@ class SourceChooser(Closing):
         )
         keys = self._plan_keys(api_servers, reading, choice)
         choice = replace(choice, notices=(*release_notices(reading, files, found), *choice.notices))
+        if staged is not None and reading.candidate.is_incomplete:
+            choice = replace(choice, notices=(_INCOMPLETE, *choice.notices))
         fetched = choice.local.fetched
         reader.release(kept=fetched)
         lacks_keys = HERE in keys and bool(keys[HERE].text)

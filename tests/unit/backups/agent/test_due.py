@@ -31,11 +31,11 @@ def tried(minutes_ago: float, *, good: bool = True) -> CopyMemory:
         (tried(5), tried(0, good=False), Triggers(), {}),
         (tried(5), tried(5, good=False), Triggers(), {"far": Why.RETRY}),
         (tried(50), tried(5, good=False), Triggers(), {"near": Why.INTERVAL, "far": Why.RETRY}),
-        (tried(5), tried(5), Triggers(changed_keys=["far"]), {"far": Why.KEYS}),
+        (tried(5), tried(5), Triggers(changed_files=["far"]), {"far": Why.KEYS}),
         (
             tried(60),
             tried(5),
-            Triggers(has_other_history=True, changed_keys=["far"]),
+            Triggers(has_other_history=True, changed_files=["far"]),
             {"near": Why.HISTORY, "far": Why.HISTORY},
         ),
         (tried(5), tried(0, good=False), Triggers(has_other_history=True), {"near": Why.HISTORY}),
