@@ -122,6 +122,13 @@ def test_a_test_saves_everywhere_although_nothing_is_due_and_restores(host: Host
     assert host.once()["due"] == {}
 
 
+def test_status_does_not_show_the_result_of_an_earlier_backup_beside_the_newest(host: Host) -> None:
+    host.once()
+    host.say("backup", "near")
+    rows = {line.split()[0]: line for line in host.say("status").splitlines() if line.startswith(("near (", "far ("))}
+    assert ["an earlier backup" in rows[name] for name in ("near", "far")] == [True, False]
+
+
 def test_a_test_fails_if_one_place_gets_no_backup_and_needs_an_agent(host: Host) -> None:
     (host.root / "far").rename(host.root / "gone")
     assert "far: not saved" in host.say("run", "--test", status=3)

@@ -192,7 +192,10 @@ def _row(copy: CopyStatus, *, verbose: bool) -> Sequence[object]:
     if copy.state is None:
         return (name, "does not answer", "?")
     newest = "-" if copy.state.newest is None else time_cell(copy.state.newest)
-    return (name, newest, _verification(copy.state.verified, verbose=verbose))
+    verified = copy.state.verified
+    if verified is not None and verified.point != copy.state.point and not verbose:
+        return (name, newest, f"an earlier backup, on {day(verified.time)}")
+    return (name, newest, _verification(verified, verbose=verbose))
 
 
 def _verification(verified: Verified | None, *, verbose: bool) -> str | Cell:
