@@ -349,7 +349,7 @@ def alerts(host: AssessedHost) -> Iterator[list[Any]]:
     """The alerts of a host that has a complete backup, and whose kubelet ignores changes."""
     received: list[Any] = []
     host.plane.kubelet.pause()
-    host.plane.write_manifest("haproxy", ["haproxy"])
+    host.plane.write_manifest("haproxy", ["haproxy"], mounts={"/etc/hosts": "/etc/hosts"})
     with web_hook(received) as hook:
         host.environment["BACKSTAY_ALERT"] = hook
         assert host.run("run", "--once") == 0, host.out

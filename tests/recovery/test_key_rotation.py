@@ -8,12 +8,15 @@ from pathlib import Path
 
 import pyrage
 import pytest
+import trustme
 
 from backstay import errors
 from backstay.backups.companions.collect import collect
 from backstay.backups.plain.companion_archive import pack_companions
 from backstay.backups.plain.file_names import companions_name
 from backstay.crypto.recipients import read_recipients
+from backstay.kube.encryption import read_configuration
+from backstay.kube.encryption.key_list import keys_of
 from tests.support.backups.protected_host import ProtectedHost
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import PKI, ControlPlane
@@ -42,6 +45,10 @@ def use_key(key: str, *planes: ControlPlane) -> None:
 
 def has_old_key(plane: ControlPlane) -> bool:
     return "name: one" in plane.path(FILE).read_text()
+
+
+def write_key(plane: ControlPlane) -> str:
+    return keys_of(read_configuration(plane.path(FILE).read_text(), FILE), "secrets")[0].name
 
 
 def back_up(host: ProtectedHost) -> None:
@@ -99,7 +106,7 @@ def test_a_host_that_joins_by_hand_needs_the_keys_of_that_cluster(hosts: Hosts, 
     join = ("--join", hosts["cp1"].endpoint, "--cluster-name", "cp2")
     assert "the aescbc key `one`" in refused(late, *join)
     assert safe.run("recover", *join, "--yes") == 0
-    assert has_old_key(late)
+    assert write_key(late) == "one"
 
 
 def test_the_plan_names_the_release_of_a_backup_from_before_an_upgrade(
@@ -155,3 +162,84 @@ def test_whoever_accepts_unreadable_objects_is_not_told_that_all_is_well(
         host = ProtectedHost(plane, tmp_path / "keys", capsys)
         status = host.run("recover", "--from", old, "--cluster-name", plane.name, "--yes", "--skip-preflight")
         assert (status, "Not healthy yet: the API server cannot read 3 objects" in host.out) == (4, True), host.err
+
+
+@pytest.mark.parametrize("restores", [False, True])
+def test_one_command_for_all_hosts_lets_a_late_host_write_with_the_key_of_the_others(
+    hosts: Hosts, laptop: Laptop, tmp_path: Path, restores: bool
+) -> None:
+    use_key(NEW, *hosts)
+    late = hosts["cp1"]
+    late.path(FILE).write_text(configuration(OLD, "identity"))
+    if restores:
+        laptop.json("recover", "--yes", "--cluster-name", "cp1", "--from", save(late, tmp_path / "old.db"))
+    else:
+        late.kubelet.pause()
+        late.kubelet.kill_all()
+        for file in (late.data / "member/snap/db", *late.data.glob("member/wal/*.wal")):
+            file.write_bytes(b"damaged" * 1000)
+        hosts.power_on("cp1")
+        laptop.json("recover", "--yes")
+    assert [write_key(plane) for plane in hosts] == ["two"] * 3
+
+
+def test_a_rollback_after_a_rotation_gets_the_old_key_or_stops_nothing(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        use_key(OLD, plane)
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        back_up(host)
+        assert host.run("recover", "--at", "latest", "--cluster-name", plane.name, "--yes") == 0, host.err
+        use_key(NEW, plane)
+        running = plane.kubelet.process("etcd")
+
+        away = host.near.rename(tmp_path / "away")
+        assert host.run("recover", "--rollback", "--yes") == errors.START_PREVENTED.exit_status
+        away.rename(host.near)
+        assert "the aescbc key `one`" in host.plan("--rollback")["notices"][0]
+        assert (plane.kubelet.process("etcd"), has_old_key(plane)) == (running, False)
+
+        assert host.json("recover", "--rollback", "--yes")["answers"]
+        assert (has_old_key(plane), write_key(plane)) == (True, "two")
+
+
+def test_a_rollback_of_all_hosts_after_a_rotation_gives_each_the_old_key(
+    hosts: Hosts, laptop: Laptop, tmp_path: Path
+) -> None:
+    use_key(OLD, *hosts)
+    safe = ProtectedHost(hosts["cp2"], tmp_path / "safe")
+    back_up(safe)
+    laptop.json("recover", "--yes", "--cluster-name", "cp1", "--from", save(hosts["cp1"], tmp_path / "old.db"))
+    use_key(NEW, *hosts)
+    assert laptop.error("recover", "--rollback", "--yes")["code"] == "start-prevented"
+    hosts["cp2"].path("/etc/backstay").mkdir(exist_ok=True)
+    shutil.copy(safe.config, hosts["cp2"].path("/etc/backstay"))
+    laptop.json("recover", "--rollback", "--yes", "--identity", safe.key.rename(tmp_path / "moved.key"))
+    assert all(map(has_old_key, hosts))
+
+
+def test_the_plan_says_whom_new_keys_lock_out_and_its_command_gets_the_saved_ones(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def notices() -> str:
+        return "\n".join(host.plan("--at", "latest")["reminders"])
+
+    old, new = trustme.CA(), trustme.CA()
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        plane.wait_ready()
+        fill(plane, 5)
+        old.private_key_pem.write_to_path(key := plane.path(f"{PKI}/sa.key"))
+        old.cert_pem.write_to_path(authority := plane.path(f"{PKI}/ca.crt"))
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        back_up(host)
+        authority.write_bytes(new.cert_pem.bytes() + old.cert_pem.bytes())
+        assert notices() == ""
+
+        new.private_key_pem.write_to_path(key)
+        assert [word in notices() for word in ("token", "kubelets")] == [True, False]
+        new.cert_pem.write_to_path(authority)
+        assert "kubelets" in notices()
+        monkeypatch.chdir(tmp_path)
+        assert host.run(*notices().split("`")[1].split()[2:]) == 0, host.err
+        assert [path.read_bytes() for path in tmp_path.glob("saved-keys/**/sa.key")] == [old.private_key_pem.bytes()]

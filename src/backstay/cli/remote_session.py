@@ -30,6 +30,7 @@ FUNCTIONS = (
     *(journal.read_progress, journal.store_plan, journal.record_event),
     *(steps.stop_api_server, steps.stand_by, steps.bootstrap, steps.remove_members, steps.join, steps.start_api_server),
     *(encryption_keys.read_keys, encryption_keys.store_keys, encryption_keys.install_keys),
+    *(encryption_keys.read_rollback_keys, encryption_keys.plan_rollback_keys, encryption_keys.store_rollback_keys),
     tunnels.offer_etcd,
     *(steps.back_up, steps.check_rollback, steps.stop_new_member, steps.restore_old_state),
 )

@@ -51,7 +51,10 @@ STANDING_BY = "--join URL --founder ID"
 """The options for a host that stands by; the first host's report has the whole command."""
 
 _ADDITIONS = ("unreadable", "has_database", "gives_up_data", "keeps_served_data")
-"""These fields are stored beside the plan. backstay 0.6.0 refuses a plan with an unknown field, and can work without them."""
+"""These fields are stored beside the plan. backstay 0.6.0 refuses a plan with an unknown field, and can work without them.
+
+The list is closed: a new fact is a field of the plan itself.
+"""
 
 _PLANS: Mapping[Task, type[HostPlan]] = {
     Task.BOOTSTRAP: bootstrap_plan.RecoverPlan,

@@ -22,6 +22,7 @@ from backstay.errors.suggest import OWN, advice, suggest
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import Host
 from backstay.host.control_plane import CONTROLLERS
+from backstay.host.discovery import HostFiles
 from backstay.host.member.find import Members
 from backstay.recover import journal as journals
 from backstay.recover.bootstrap.plan import RecoverPlan
@@ -29,6 +30,7 @@ from backstay.recover.bootstrap.report import RecoverReport, RollbackReport
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import Voter
 from backstay.recover.host import control_plane
+from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.new_host import FilesOfNewHost, InstallingPlan
 from backstay.recover.host.plan import ID_FORMAT, HostPlan
 from backstay.recover.join.plan import JoinPlan
@@ -49,6 +51,7 @@ from backstay.recover.rollback import (
     refuse_unnamed,
     what_remains,
 )
+from backstay.recover.rollback_keys import RollbackKeyFile
 from backstay.recover.standby import StandByPlan, StandByReport, line_with_vote
 from backstay.recover.states import (
     IN_ROLLBACK,
@@ -290,7 +293,9 @@ class Recovery:
                 self.require_restartable(journal.plan)
             return self._run_steps(work)
 
-    def rollback(self, before: str = "", answers: Answers = NO_ANSWERS, cluster_name: str = "") -> RollbackReport:
+    def rollback(
+        self, before: str = "", answers: Answers = NO_ANSWERS, cluster_name: str = "", keys: KeyPlan | None = None
+    ) -> RollbackReport:
         """Put the old data and the manifests back, from any state. `before` means the same as in `rollback_loss`.
 
         Raises `RECOVERY_ABSENT`, `HOST_BOUND` unless `answers` release the host, `ROLLBACK_REFUSED` while another host serves the
@@ -308,6 +313,8 @@ class Recovery:
                 refuse_unnamed([self.rollback_loss(before, cluster_name)], cluster_name)
                 if journal.state is State.FINISHED:
                     self.require_restartable(journal.plan)
+                if keys is not None:
+                    RollbackKeyFile(HostFiles(work.host.root), [journal.path.parent]).write(keys, work.disk)
                 journal.advance(Event.BEGIN_ROLLBACK)
             with self._recording(journal, "rollback"):
                 started = PROCEDURES[journal.task].undo(work)
@@ -372,6 +379,15 @@ class Recovery:
             _refuse_without_old_data(journal)
             refuse_emptying([loss], cluster_name)
         return loss
+
+    def finished_recovery(self, before: str = "") -> RecoveryJournal | None:
+        """The recovery that a rollback takes back, if it is finished and has replaced data. Raises as `rollback_loss` does."""
+        journal, _ = self._rollback_target(before)
+        return (
+            journal
+            if journal.state is State.FINISHED and journal.plan.exchanges and not journal.plan.is_for_new_host
+            else None
+        )
 
     def recovered(self) -> str:
         """The id of the recovery that made this host a member of its cluster; "" if there is none.

@@ -34,6 +34,7 @@ from backstay.recover.sources.reader import NEW_DATABASE_BYTES
 from backstay.recover.standby import StandByPlan
 from backstay.recover.states import IN_ROLLBACK, State
 from backstay.runtime.clock import Clock
+from backstay.snapshot.opened import OpenedStore
 from backstay.text.plural import counted
 from backstay.text.values import hex_id, span_text
 
@@ -112,20 +113,38 @@ def loss_of(journal: RecoveryJournal, clock: Clock) -> RollbackLoss:
     )
 
 
+def open_old_data(plan: HostPlan) -> OpenedStore:
+    """Open the data that the recovery has moved aside. Raises the errors of `open_source`."""
+    files = _old_files(plan)
+    if last_write(files):
+        return LocalSource(files.directory, log=files.log).open(None)
+    return LocalSource(files.database, skip_hash_check=True).open(None)
+
+
+def may_serve_alone(plan: HostPlan) -> bool:
+    """Whether it is worth waiting for etcd after a rollback: its old data opens, and it needs no other host."""
+    if is_of_several(plan):
+        return False
+    try:
+        with open_old_data(plan):
+            return True
+    except BackstayError:
+        return False
+
+
+def _old_files(plan: HostPlan) -> MemberFiles:
+    return MemberFiles.of(plan.exchanges[0].kept, plan.log_directory and plan.after_exchange(plan.log_directory))
+
+
 def _old_data(plan: HostPlan) -> OldData:
     if plan.is_for_new_host:
         return OldData.EMPTY
-    files = MemberFiles.of(plan.exchanges[0].kept, plan.log_directory and plan.after_exchange(plan.log_directory))
+    files = _old_files(plan)
     has_database = files.database.is_file()
     if has_database and files.database.stat().st_size > NEW_DATABASE_BYTES:
         return OldData.PRESENT
-    source = (
-        LocalSource(files.directory, log=files.log)
-        if last_write(files)
-        else LocalSource(files.database, skip_hash_check=True)
-    )
     try:
-        with source.open(None) as store:
+        with open_old_data(plan) as store:
             return OldData.EMPTY if fingerprint_of(store).is_empty else OldData.PRESENT
     except BackstayError:
         return OldData.PRESENT if has_database else OldData.MISSING

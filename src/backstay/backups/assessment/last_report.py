@@ -85,7 +85,7 @@ def read_newest_report(file: Path | None) -> AssessmentReport | None:
     if file is None:
         return None
     with contextlib.suppress(OSError):
-        reports = (path for path in file.parent.iterdir() if not is_temporary(path.name))
+        reports = (path for path in file.parent.iterdir() if not is_temporary(path))
         file = max(reports, key=lambda path: path.stat().st_mtime_ns, default=file)
     return read_report(file)
 

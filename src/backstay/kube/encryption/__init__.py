@@ -7,6 +7,7 @@
 `providers` and `kms` decrypt values, `secretbox` has one cipher, and `kms_plugin` calls a KMS plugin. Only `store_encryption` and
 `kms_cipher` encrypt: a store of backstay can use the same configuration as an API server.
 `readability` says whether an API server could read a whole store, and `missing_keys` adds the keys that it lacks for that.
+`write_keys` makes several API servers read each other. Both edit a `key_list`.
 """
 
 from backstay.kube.encryption.configuration import read_configuration

@@ -6,15 +6,12 @@ the API server would not become ready.
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
 
 from backstay.kube.encryption.configuration import read_configuration
 from backstay.kube.encryption.decryption import IDENTITY, Decryption
-from backstay.kube.encryption.providers import KeyProvider
+from backstay.kube.encryption.key_list import PLAIN_TEXT, Key, keys_of, with_key
 from backstay.kube.encryption.readability import ValueGroup
-from backstay.kube.encryption.yaml_document import plain, read_document, write_document
 
 FindUnreadable = Callable[[str], tuple[ValueGroup, ...]]
 """Returns the values of the store that the configuration with this text cannot read."""
@@ -31,10 +28,10 @@ def with_missing_keys(text: str, others: Iterable[str], find_unreadable: FindUnr
     while other is not None:
         keys = read_configuration(other, "")
         for group in find_unreadable(text):
-            for provider in _providers_for(group, keys) if group in find_unreadable(text) else ():
+            for key in _keys_for(group, keys) if group in find_unreadable(text) else ():
                 # At the end of the list, a key only decrypts. But aescbc must not stand behind another key of its name.
-                last = _with_provider(text, group.resource, provider, is_first=False)
-                first = _with_provider(text, group.resource, provider, is_first=True)
+                last = with_key(text, group.resource, key, is_first=False)
+                first = with_key(text, group.resource, key, is_first=True)
                 text = min(text, last, first, key=count) if count(last) else last
                 if not count(text):
                     return text
@@ -42,26 +39,10 @@ def with_missing_keys(text: str, others: Iterable[str], find_unreadable: FindUnr
     return text
 
 
-def _providers_for(group: ValueGroup, keys: Decryption) -> Iterator[dict[str, Any]]:
-    """The entries of a list of providers that may read `group`."""
+def _keys_for(group: ValueGroup, keys: Decryption) -> Iterator[Key]:
+    """The keys that may read `group`."""
     if group.provider == IDENTITY:
-        yield {IDENTITY: {}}
-    for provider in dict.fromkeys(provider for _, providers in keys.resources() for provider in providers):
-        if isinstance(provider, KeyProvider) and provider.kind == group.provider:
-            for key in provider.keys:
-                if key.name.partition(":")[0] == group.key_name:
-                    yield {
-                        provider.kind: {"keys": [{"name": key.name, "secret": base64.b64encode(key.secret).decode()}]}
-                    }
-
-
-def _with_provider(text: str, resource: str, provider: dict[str, Any], *, is_first: bool) -> str:
-    document = plain(read_document(text).value)
-    entries = document["resources"]
-    names = (resource, f"{resource}.", f"*.{resource.partition('.')[2]}", "*.*")
-    entry = next((entry for name in names for entry in entries if name in entry["resources"]), None)
-    if entry is None:  # its new objects stay in plain text, as they are today
-        entry = {"resources": [resource], "providers": [{IDENTITY: {}}]}
-        entries.insert(0, entry)
-    entry["providers"].insert(0 if is_first else len(entry["providers"]), provider)
-    return write_document(document)
+        yield PLAIN_TEXT
+    for key in dict.fromkeys(key for resource, _ in keys.resources() for key in keys_of(keys, resource)):
+        if key.secret and key.provider == group.provider and key.name.partition(":")[0] == group.key_name:
+            yield key

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from backstay.formats import schema
@@ -23,7 +23,7 @@ from backstay.kube.values import Problem
 from backstay.snapshot.opened import OpenedStore
 from backstay.sources.prefilter import Sieve
 from backstay.sources.selection import Selection
-from backstay.sources.source import NEWEST, Source
+from backstay.sources.source import NEWEST, Entry, Source
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
 
@@ -130,6 +130,32 @@ def check_source(
         unreadable=tuple(group for group in groups if group.outcome.is_failure),
         unknown=tuple(group for group in groups if group.outcome is Outcome.UNKNOWN),
     )
+
+
+def newest_values(source: Source, prefix: str) -> dict[str, KeyValue]:
+    """The value of each resource that was written last, which shows how the API servers store it. No other value is read."""
+    layout = Layout([prefix])
+    newest: dict[str, Entry] = {}
+    for entry in source.keys(Selection(f"{prefix}/".encode()), sizes=False):
+        resource = _resource_of(entry.key, layout)
+        if resource and resource not in SPECIAL and entry.mod_revision >= newest.get(resource, entry).mod_revision:
+            newest[resource] = entry
+    return {resource: item for resource, entry in newest.items() if (item := source.get(entry.key)) is not None}
+
+
+def check_running(
+    cluster: Source, newest: Mapping[str, KeyValue], decryption: Decryption | None, prefixes: Sequence[str]
+) -> Readability:
+    """`check_source` for all Secrets, and for the `newest_values` of the rest. More would burden a cluster that lacks a member."""
+    found = check_source(cluster, decryption, prefixes, below=f"{prefixes[0]}/secrets/".encode())
+    failed = list(found.unreadable)
+    for resource, item in newest.items():
+        outcome = check_value(decryption or Decryption({}), item.key, resource, item.value)
+        if outcome.is_failure and resource != "secrets":
+            failed.append(
+                ValueGroup(resource=resource, label=label_of(item.value), outcome=outcome, etcd_keys=(item.key,))
+            )
+    return replace(found, unreadable=tuple(failed))
 
 
 def check_value(decryption: Decryption, etcd_key: bytes, resource: str, value: bytes) -> Outcome:

@@ -219,7 +219,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         source_age=age.total_seconds() if age is not None else 0.0,
         why_others_unknown=why_others_unknown,
         files=files,
-        reminders=options.new_files.reminders if options.new_files is not None else (),
+        reminders=options.new_files.reminders if options.new_files is not None else choice.lockout,
         lasting_keys=choice.lasting_keys,
         is_of_kubernetes=bool(facts.source.kubernetes_prefix) or facts.api_server_port is not None,
         missing_keys=choice.missing_keys,

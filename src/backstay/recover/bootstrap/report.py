@@ -77,6 +77,8 @@ class RollbackReport:
     started: tuple[str, ...]
     journal: str
     notes: tuple[str, ...] = ()
+    answers: bool = False
+    """Whether etcd, and the API server if there is one, were seen to answer afterwards."""
 
 
 SAVE_NOW = "take a new snapshot now: backstay snapshot save FILE"

@@ -1,4 +1,4 @@
-"""Plans that a host's API server can decrypt the recovered data. Otherwise it would never become ready.
+"""Plans that a host's API server reads the recovered data, and writes only what the other API servers can read.
 
 Keys that its EncryptionConfiguration lacks come from the backups. The new file is installed like those of a new host, so a
 rollback puts the old one back. No plan and no journal contains a key.
@@ -7,9 +7,10 @@ rollback puts the old one back. No plan and no journal contains a key.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -17,15 +18,17 @@ from backstay import errors
 from backstay.backups.companions.host_keys import HostKeys
 from backstay.durable import Disk, rewrite
 from backstay.errors.suggest import advice
+from backstay.formats.mvcc import KeyValue
 from backstay.host.discovery import HostFiles
 from backstay.kube.encryption import Decryption, read_configuration
 from backstay.kube.encryption.missing_keys import with_missing_keys
-from backstay.kube.encryption.providers import KeyProvider, NamedKey
 from backstay.kube.encryption.readability import Readability, ValueGroup
+from backstay.kube.encryption.write_keys import Conflict, Fitted, fit_to_peers, fit_to_values, new_write_keys
 from backstay.recover.host.new_host import HostFile, InstallingPlan, copy_file
 from backstay.recover.host.plan import PlannedStep
 from backstay.sources.key_text import key_text
 from backstay.text.plural import counted
+from backstay.verdict.state import HERE
 
 Plan = TypeVar("Plan", bound=InstallingPlan)
 Check = Callable[[Decryption | None, Sequence[str]], Readability]
@@ -64,12 +67,53 @@ def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
     if text == host.text:
         return plan
     added = key_names(group for group in missing if group not in left) or "the keys of the backup"
-    notices = [f"the API server needs {added} to read this data, so the recovery adds that to {host.path}"]
-    if host.text and not _first_keys(host.text) <= _first_keys(text):
+    notices = [f"the API server needs {added} to read this data, so that is added to {host.path}"]
+    if host.text and new_write_keys(host.text, text):
         notices.append(
             "the added key has the name of the present one, so it must come first, and encrypts new objects too"
         )
     return replace(plan, text=text, notices=tuple(notices))
+
+
+def beside_peers(plan: KeyPlan, host: HostKeys, peers: Iterable[str]) -> KeyPlan:
+    """`plan`, so that `host` and the API servers with the configurations `peers` read each other's new values."""
+    others = [text for text in dict.fromkeys(peers) if _is_valid(text)]
+    return _fitted(plan, host, partial(fit_to_peers, peers=others))
+
+
+def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]) -> KeyPlan:
+    """Like `beside_peers`, if only the `newest` value of each resource tells about the other API servers."""
+    if host.text and "secrets" not in newest:
+        notice = f"that cluster has no Secret that shows its keys: check that {host.path} is the same on all hosts"
+        plan = replace(plan, notices=(*plan.notices, notice))
+    return _fitted(plan, host, partial(fit_to_values, newest=newest))
+
+
+def beside_each_other(plans: Mapping[str, KeyPlan], hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan]:
+    """The `plans` of all `hosts`, so that these read each other's new values.
+
+    The others follow the most common configuration, or a new host, which has that of the backup.
+    """
+    votes = Counter(host.text for host in hosts.values() if host.text)
+    fitted: dict[str, KeyPlan] = {}
+    for name in sorted(hosts, key=lambda name: (name != HERE, -votes[hosts[name].text])):
+        peers = [plan.text or hosts[other].text for other, plan in fitted.items()]
+        fitted[name] = beside_peers(plans[name], hosts[name], peers)
+    return fitted
+
+
+def _fitted(plan: KeyPlan, host: HostKeys, fit: Callable[[str], Fitted]) -> KeyPlan:
+    before = plan.text or host.text
+    if not _is_valid(before):
+        return plan  # `plan_keys` reports that
+    text, conflicts = fit(before)
+    plan = replace(plan, unreadable=(*plan.unreadable, *map(_describe_conflict, conflicts)))
+    if text == before:
+        return plan
+    notice = f"another API server writes with a key that {host.path} lacks, so backstay adds it"
+    if first := ", ".join(map(str, new_write_keys(before, text))):
+        notice = f"the other API servers may not read what this host writes, so {first} comes first in {host.path}"
+    return replace(plan, path=host.path, text=text, notices=(*plan.notices, notice))
 
 
 def key_names(groups: Iterable[ValueGroup]) -> str:
@@ -95,9 +139,14 @@ def with_keys(plan: Plan, keys: KeyPlan) -> Plan:
     if not keys.text or plan.is_for_new_host:
         return plan
     steps = list(plan.steps)
-    step = PlannedStep("files", f"add the missing keys to {keys.path}, and keep the old file beside the journal", 0.0)
+    step = PlannedStep("files", f"change the keys in {keys.path}, and keep the old file beside the journal", 0.0)
     steps.insert([step.name for step in steps].index("exchange"), step)
     return replace(plan, steps=tuple(steps), files=(HostFile(keys.path, replaces=True),))
+
+
+def unreadable_problem(unreadable: Sequence[str]) -> str:
+    """Why a cluster is not healthy after a person has accepted these values; empty if there are none."""
+    return f"the API server cannot read {unreadable[0]}" if unreadable else ""
 
 
 def unreadable_error(unreadable: Sequence[str]) -> errors.BackstayError:
@@ -106,8 +155,8 @@ def unreadable_error(unreadable: Sequence[str]) -> errors.BackstayError:
         "the API server could not read this data, so backstay has stopped nothing",
         why="\n".join(unreadable),
         next_step=advice(
-            "add the key to the API server's EncryptionConfiguration, or choose other data. If a backup has the key, add "
-            "--identity; `backstay restore REPO --companions DIR` writes its files. To recover without the key, add "
+            "give all API servers one EncryptionConfiguration with that key, or choose other data. If a backup has the key, add "
+            "--identity; `backstay restore REPO --companions DIR` writes its files. To go on without the key, add "
             "--skip-preflight"
         ),
     )
@@ -118,17 +167,22 @@ def _valid(configurations: Iterable[str]) -> Iterator[str]:
     for text in configurations:
         if text not in seen:
             seen.add(text)
-            try:
-                read_configuration(text, "")
-            except errors.EncryptionConfigInvalid:
-                continue
-            yield text
+            if text and _is_valid(text):
+                yield text
 
 
-def _first_keys(text: str) -> set[NamedKey]:
-    """The keys that encrypt new values."""
-    first = (providers[0] for _, providers in read_configuration(text, "").resources())
-    return {provider.keys[0] for provider in first if isinstance(provider, KeyProvider)}
+def _is_valid(text: str) -> bool:
+    """An empty `text` is valid: such an API server encrypts nothing."""
+    try:
+        if text:
+            read_configuration(text, "")
+    except errors.EncryptionConfigInvalid:
+        return False
+    return True
+
+
+def _describe_conflict(conflict: Conflict) -> str:
+    return f"new {conflict.resource} of each other host: this one writes with {conflict.own}, and they with {conflict.theirs}"
 
 
 def _key_name(group: ValueGroup) -> str:

@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterable, Iterator
 
 from backstay.backups.companions.paths import MANIFEST
-from backstay.errors.suggest import OWN, options, suggest
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, HostFiles
 from backstay.host.discovery.pod_manifest import read_pod, version_of
@@ -23,11 +22,10 @@ def release_notices(source: Reading, files: HostFiles, found: EtcdHost) -> Itera
     present = _release_in(files.read_bytes(files.host_path(pod.path)) for pod in found.pods_running(API_SERVER))
     if not present or source.local.files is not None:
         return
-    companions, backup = caught(source.candidate.companions), (source.candidate.backup or source.candidate).options
+    companions = caught(source.candidate.companions)
     listed = companions if isinstance(companions, Iterable) else ()
     if saved := _release_in(file.content for file in listed if file.listed.kind == MANIFEST):
-        at = options("--at", [backup.at] if backup.at else [])
-        command = suggest(OWN, "sudo backstay restore {}{} --companions {}", backup.text, at, f"kubernetes-{saved}")
+        command = source.candidate.command_for_companions(f"kubernetes-{saved}")
         where = f"`{command}` writes the saved ones into a new directory"
     else:
         saved, where = _release_by_kubeadm(source), "`kubeadm upgrade` keeps the earlier ones in /etc/kubernetes/tmp"

@@ -207,9 +207,15 @@ def uninstall(plan: HostPlan, files: Sequence[HostFile], beside_journal: Path, d
         uninstall_file(file, _target(plan, file), beside_journal, disk)
 
 
+def replaced_file(path: str, beside_journal: Path) -> Path:
+    """Where the file that was at `path` waits for a rollback, if it was replaced."""
+    return HostFiles(beside_journal / _REPLACED).path(path)
+
+
 def install_file(file: HostFile, staged: Path, target: Path, beside_journal: Path, disk: Disk) -> None:
     """Copy `file` from the directory `staged` to `target`, and keep what was there."""
-    source, kept = HostFiles(staged).path(file.path), HostFiles(beside_journal / _REPLACED).path(file.path)
+    source = HostFiles(staged).path(file.path)
+    kept = replaced_file(file.path, beside_journal)
     if _is_same(source, target):
         return
     if os.path.lexists(target) and not os.path.lexists(kept):

@@ -9,6 +9,7 @@ from enum import Enum
 from pathlib import Path
 
 from backstay.errors import BackstayError
+from backstay.errors.suggest import OWN, Command, options, suggest
 from backstay.history.last_backups import LastBackup
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
@@ -156,6 +157,12 @@ class Candidate:
     """Reads the certificates and the configuration that were stored with the backup."""
     is_incomplete: bool = False
     """Whether its host has found that it lacks a file of the control plane."""
+
+    def command_for_companions(self, directory: str) -> Command:
+        """The command that writes the files of this backup into a new `directory`."""
+        backup = (self.backup or self).options
+        at = options("--at", [backup.at] if backup.at else [])
+        return suggest(OWN, "sudo backstay restore {}{} --companions {}", backup.text, at, directory)
 
     @property
     def is_before_proven_break(self) -> bool:

@@ -93,6 +93,8 @@ class SourceChoice:
     rows: tuple[SourceRow, ...]
     is_named: bool
     notices: tuple[str, ...] = ()
+    lockout: tuple[str, ...] = ()
+    """Who cannot use the recovered cluster with the keys of this host. The plan and the report both say it."""
     why_not_newest: str = ""
     """Names another source that has, or may have, data which this one lacks."""
     replaces_new_cluster: bool = False

@@ -35,6 +35,11 @@ class LocalMember:
     members: tuple[Member, ...] = ()
     authorities: tuple[x509.Certificate, ...] = ()
 
+    def has_other_authority(self, published: bytes) -> bool:
+        """Whether a value of the key `PUBLISHED` has only other CAs. Keys are compared: a renewed certificate keeps its key."""
+        theirs = [other.public_key() for other in certificates_in(published)] if self.authorities else []
+        return bool(theirs) and not any(own.public_key() in theirs for own in self.authorities)
+
     def why_foreign(self, store: OpenedStore) -> str:
         """Why `store` belongs to another cluster; "" if nothing shows that."""
         published = StoredSource(store).get(PUBLISHED) if self.authorities else None
@@ -44,8 +49,7 @@ class LocalMember:
     def why_foreign_by(self, authority: bytes, members: Sequence[Member], *, is_directory: bool = False) -> str:
         """Like `why_foreign`, for a store with these `members`, and with `authority` in the key `PUBLISHED`."""
         theirs = list(certificates_in(authority)) if self.authorities else []
-        # Compare the keys, because a renewed certificate of an authority has the same key.
-        if theirs and not any(own.public_key() == other.public_key() for own in self.authorities for other in theirs):
+        if self.has_other_authority(authority):
             return "it belongs to a cluster with another certificate authority"
         listed = [url for member in members for url in member.peer_urls]
         ours = {url for member in self.members for url in member.peer_urls}

@@ -13,6 +13,6 @@ On each host:
     preview     the host's part of the plan, before anything is stopped
     steps       stop, bootstrap, join and undo; each may be repeated
     tunnels     for a join, if the members accept clients only on loopback addresses
-    encryption_keys  gives the API server the keys that the recovered data needs
+    encryption_keys  gives the API server the keys that the recovered data needs; `cluster_keys` compares those of all hosts
     journal     the copy of the plan
 """

@@ -19,7 +19,7 @@ from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import OWN, Command, advice, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.bootstrap.survivors import Survivor
-from backstay.recover.host.encryption_keys import KeyPlan
+from backstay.recover.host.encryption_keys import KeyPlan, unreadable_problem
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.recover.host.reachability import refuse_unreachable
 from backstay.recover.rollback import RollbackLoss, refuse_emptying
@@ -28,8 +28,9 @@ from backstay.recover.votes import seconds_of
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
+from backstay.remote.recovery.cluster_keys import keys_of_hosts, keys_to_roll_back
 from backstay.remote.recovery.connections import blocked_connections
-from backstay.remote.recovery.encryption_keys import install_keys, store_keys
+from backstay.remote.recovery.encryption_keys import install_keys, store_keys, store_rollback_keys
 from backstay.remote.recovery.inspection import is_serving, read_files_of_member, wait_for_kubectl
 from backstay.remote.recovery.journal import (
     HostProgress,
@@ -160,6 +161,16 @@ class Driver:
             refuse_emptying(of_all, cluster_name)
         return plan, of_all
 
+    def keys_to_roll_back(self) -> dict[str, KeyPlan]:
+        """What the API servers need after the `plan_to_roll_back`. An interrupted recovery can always be undone."""
+        names = [name for name, progress in self._progress.items() if not progress.own.is_new]
+        return keys_to_roll_back(self._hosts, self._request, names) if self._state is State.FINISHED else {}
+
+    def send_rollback_keys(self, keys: Mapping[str, KeyPlan]) -> None:
+        """Give the hosts the `keys_to_roll_back`."""
+        changed = [name for name, planned in keys.items() if planned.text]
+        self._hosts.run(lambda host: host.call(store_rollback_keys, keys[host.name]), changed)
+
     def send_keys(self, plan: ClusterPlan, keys: Mapping[str, KeyPlan]) -> None:
         """Give the hosts the EncryptionConfigurations that `recover` will install for the new `plan`."""
         self._hosts.run(lambda host: host.call(store_keys, plan.id, keys[host.name]), keys)
@@ -179,7 +190,7 @@ class Driver:
             url, member = (founded.url, founded.founder) if founded else (plan.join_url, plan.join_id)
             joined = tuple(self._join(name, first, url, member) for name in self._doing(Action.JOIN))
             backups, notes = ((), ()) if is_finished else self._finish()
-            problem = self._next_problem(plan)
+            problem = self._next_problem(plan) or unreadable_problem(plan.unreadable)
         return ClusterReport(
             id=plan.id,
             hosts=tuple(self._parts.values()),
@@ -291,13 +302,16 @@ class Driver:
         request = self._request.public
         self._announce(f"{name} joins")
         files = self._hosts[first].call(read_files, request, BEST_SOURCE) if self._parts[name].is_new else ()
+        joining = self._doing(Action.JOIN)
+        members = [*self._doing(Action.BOOTSTRAP, Action.KEEP), *joining[: joining.index(name)]]
         linked: tuple[str, ...] = ()
         if needs_tunnel(url, self._parts[name].peer_urls):
-            joining = self._doing(Action.JOIN)
-            members = [*self._doing(Action.BOOTSTRAP, Action.KEEP), *joining[: joining.index(name)]]
             linked = tuple(other for other in members if self._parts[other].member)
             link_hosts(self._hosts, name, linked, request)
-        report = self._run_step(lambda: self._hosts[name].call(steps.join, request, url, member, files, linked))
+        serving = keys_of_hosts(self._hosts, request, members)
+        report = self._run_step(
+            lambda: self._hosts[name].call(steps.join, request, url, member, files, linked, serving)
+        )
         # The tunnels end with this command, so only a command for all hosts can let the next host join.
         return replace(report, url=url, next_command=self._command(Command(" --resume"))) if linked else report
 

@@ -5,15 +5,16 @@ Each host stores its new EncryptionConfiguration before any journal begins, so t
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 
-from backstay.backups.companions.host_keys import HostKeys, read_host_keys
+from backstay.backups.companions.host_keys import HostKeys
 from backstay.durable import make_directories, translated
 from backstay.host.discovery import HostFiles
 from backstay.recover import journal_lines
 from backstay.recover.host.encryption_keys import KeyPlan, stage_keys
-from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FILES, HostFile, install_file, uninstall_file
+from backstay.recover.rollback_keys import RollbackKeyFile
 from backstay.remote.lock import DIRECTORY
 from backstay.remote.recovery.journal import current_journal
 from backstay.remote.recovery.request import Request, this_host
@@ -22,10 +23,7 @@ from backstay.remote.session import Session
 
 def read_keys(session: Session, request: Request) -> HostKeys | None:
     """The keys of this host's API server; None if it has no API server for this etcd, or if they are unknown."""
-    here = this_host(session, request)
-    if not here.has_api_server():
-        return None
-    return read_host_keys(files_of(session.host, here.recovery.stopped()), here.discover())
+    return this_host(session, request).api_server_keys()
 
 
 def store_keys(session: Session, plan_id: str, keys: KeyPlan) -> None:
@@ -48,6 +46,30 @@ def uninstall_keys(session: Session) -> None:
     directory = current_journal(session).path.parent
     for file in _stored(directory):
         uninstall_file(file, session.host.path(file.path), directory, session.disk)
+
+
+def read_rollback_keys(session: Session, request: Request) -> HostKeys | None:
+    """Like `read_keys`, as they will be after a rollback."""
+    present = read_keys(session, request)
+    return present and _rollback_file(session).read(present)
+
+
+def plan_rollback_keys(session: Session, request: Request, hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan] | None:
+    """What each of `hosts` needs to read the old data of this host; None if it has none that can be read."""
+    recoveries = current_journal(session).recoveries(session)
+    return this_host(session, request).plan_old_keys(recoveries[0].plan, hosts) if recoveries else None
+
+
+def store_rollback_keys(session: Session, keys: KeyPlan) -> None:
+    """Prepare the configuration for the old data."""
+    _rollback_file(session).write(keys, session.disk)
+
+
+def _rollback_file(session: Session) -> RollbackKeyFile:
+    """The host's own recovery is undone last, so the file that it has kept is the one that stays."""
+    journal = current_journal(session)
+    own = [recovery.path.parent for recovery in journal.recoveries(session)]
+    return RollbackKeyFile(HostFiles(session.host.root), [*own, journal.path.parent])
 
 
 def _stored(directory: Path) -> list[HostFile]:

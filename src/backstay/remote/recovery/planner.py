@@ -28,12 +28,12 @@ from backstay.recover.sources.choice import Ask, source_unclear
 from backstay.recover.sources.inventory import describe
 from backstay.recover.sources.reader import LOCKED
 from backstay.remote.hosts import Hosts
+from backstay.remote.recovery.cluster_keys import keys_of_hosts, notices_of_hosts, unreadable_on_hosts
 from backstay.remote.recovery.connections import blocked_connections
-from backstay.remote.recovery.encryption_keys import read_keys
 from backstay.remote.recovery.inspection import Role, ask_members, has_changed, has_gone_back, is_serving
 from backstay.remote.recovery.observer import Observation, is_entry_of, observe_members, with_sources
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
-from backstay.remote.recovery.preview import Preview, preview_bootstrap, preview_host, read_files
+from backstay.remote.recovery.preview import HostPreview, Preview, preview_bootstrap, preview_host, read_files
 from backstay.remote.recovery.refusals import Refusals
 from backstay.remote.recovery.request import Request
 from backstay.remote.ssh import RemoteHost
@@ -234,7 +234,7 @@ class Planner:
             situation=description.describe(verdict),
         )
         plan = self._guarded(plan, state, joining, verdict.kept)
-        return replace(plan, notices=(*plan.notices, *self._preview_others(plan, kept.host, BEST_SOURCE)))
+        return self._preview_others(plan, kept.host, BEST_SOURCE)
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
         """The plan to create a new cluster from the `wanted` source, on the first of `places` that has it."""
@@ -263,10 +263,8 @@ class Planner:
             self._plan_of({**actions, founder: Action.BOOTSTRAP}),
             source=source,
             keeps_served_data=state.member_on(founder).serves_with_others,
-            **notice_fields(
-                (*_once({name: one.notices for name, one in keys.items()}), *self._notices(preview, founder))
-            ),
-            unreadable=(*preview.unreadable, *_once({name: one.unreadable for name, one in keys.items()})),
+            **notice_fields((*notices_of_hosts(keys), *self._notices(preview, founder))),
+            unreadable=(*preview.unreadable, *unreadable_on_hosts(keys)),
             situation=_situation(members, is_named=is_named),
         )
         plan = self._guarded(plan, state, members, ())
@@ -274,7 +272,7 @@ class Planner:
             notice = f"the log of {verdict.newer.name} has later writes; without --from, backstay looks for a way to keep them"
             names = tuple(dict.fromkeys((*plan.replaces_serving, verdict.newer.name)))
             plan = replace(plan, replaces_serving=names, notices=(notice, *plan.notices))
-        return replace(plan, notices=(*plan.notices, *self._preview_others(plan, founder, source.options)))
+        return self._preview_others(plan, founder, source.options)
 
     def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
         """`plan` after both guards: with the members that need a typed name. Raises `START_PREVENTED` for the second guard."""
@@ -331,8 +329,7 @@ class Planner:
     def _find_founder_with_keys(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
         """`_find_founder`, with the keys of all API servers. A missing key may be in a backup that needs the secrets."""
         installed = [member.host for member in self._seen.having(Role.MEMBER, Role.API_SERVER)]
-        answers = self._hosts.run(lambda host: host.call(read_keys, self._request.public), installed)
-        self._api_servers = {name: keys for name, keys in answers.items() if keys is not None}
+        self._api_servers = keys_of_hosts(self._hosts, self._request, installed)
         founder, preview = self._find_founder(places, wanted)
         lacks_keys = any(keys.unreadable for keys in preview.keys.values())
         if lacks_keys and self._request.has_secrets and founder not in self._with_secrets:
@@ -391,8 +388,8 @@ class Planner:
             self._api_servers,
         )
 
-    def _preview_others(self, plan: ClusterPlan, first: str, source: SourceOptions) -> tuple[str, ...]:
-        """The warnings of the other hosts that will be stopped. Raises the error of one that could not start again."""
+    def _preview_others(self, plan: ClusterPlan, first: str, source: SourceOptions) -> ClusterPlan:
+        """`plan` with the warnings of the other hosts that will be stopped. Raises the error of one that could not start again."""
         others = {host.host: host for host in plan.doing(Action.JOIN, Action.RESTART_API_SERVER)}
         has_new = any(host.is_new for host in others.values())
         files = self._hosts[first].call(read_files, self._request_for(first), source) if has_new else ()
@@ -400,14 +397,16 @@ class Planner:
         if url and needs_tunnel(url, next(iter(others.values())).peer_urls):
             url = ""  # the join asks the cluster before it stops anything
 
-        def preview(host: RemoteHost) -> tuple[str, ...]:
-            return host.call(
-                preview_host, self._request.public, files if others[host.name].is_new else (), url, plan.join_id
-            )
+        serving = keys_of_hosts(self._hosts, self._request, (host.host for host in plan.doing(Action.KEEP)))
 
-        return tuple(
-            f"{name}: {notice}" for name, notices in self._hosts.run(preview, others).items() for notice in notices
-        )
+        def preview(host: RemoteHost) -> HostPreview:
+            new_files = files if others[host.name].is_new else ()
+            return host.call(preview_host, self._request.public, new_files, url, plan.join_id, serving)
+
+        previews = self._hosts.run(preview, others).items()
+        warnings = (f"{name}: {line}" for name, found in previews for line in found.warnings)
+        unreadable = (f"{name}: {line}" for name, found in previews for line in found.unreadable)
+        return replace(plan, notices=(*plan.notices, *warnings), unreadable=(*plan.unreadable, *unreadable))
 
     def _request_for(self, name: str) -> Request:
         return self._request if name in self._with_secrets else self._request.public
@@ -419,15 +418,6 @@ def _situation(members: Members, *, is_named: bool) -> str:
     if is_named:
         return f"etcd serves on {serving}, and this recovery replaces its data"
     return f"etcd serves on {serving}, but no majority has all data of the cluster"
-
-
-def _once(lines_of_hosts: Mapping[str, Sequence[str]]) -> list[str]:
-    """Each line once, after the names of its hosts."""
-    hosts: dict[str, list[str]] = {}
-    for name, lines in lines_of_hosts.items():
-        for line in lines:
-            hosts.setdefault(line, []).append(name)
-    return [f"{', '.join(names)}: {line}" for line, names in hosts.items()]
 
 
 def _holders_text(state: ClusterState, source: Source) -> str:

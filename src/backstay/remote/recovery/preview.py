@@ -19,7 +19,7 @@ from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import Vote, missing_votes
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import external_etcd
-from backstay.recover.host.encryption_keys import KeyPlan
+from backstay.recover.host.encryption_keys import KeyPlan, beside_peers
 from backstay.recover.sources.choice import OtherHostSources
 from backstay.remote.recovery.api_servers import ApiServerHost, find_api_components
 from backstay.remote.recovery.request import Request, source_request, this_host
@@ -41,6 +41,13 @@ class Preview(NamedTuple):
     source: SourceOptions
     has_own_log: bool
     keys: Mapping[str, KeyPlan]
+
+
+class HostPreview(NamedTuple):
+    """What a person must know about another host than the first."""
+
+    warnings: tuple[str, ...] = ()
+    unreadable: tuple[str, ...] = ()
 
 
 def preview_bootstrap(
@@ -80,21 +87,35 @@ def preview_bootstrap(
 
 
 def preview_host(
-    session: Session, request: Request, files: tuple[CompanionFile, ...], url: str, founder: str
-) -> tuple[str, ...]:
-    """Raise an error unless this host can start again, and can join the cluster at `url`, if that is given. Returns warnings."""
+    session: Session,
+    request: Request,
+    files: tuple[CompanionFile, ...],
+    url: str,
+    founder: str,
+    serving: Mapping[str, HostKeys],
+) -> HostPreview:
+    """Raise an error unless this host can start again, and can join the cluster at `url`, if that is given.
+
+    `serving` has the keys of the API servers that keep running.
+    """
     here = this_host(session, request)
     if external_etcd(discovery := here.discover()) is not None:
         if not request.skip_preflight:
             ApiServerHost(session, find_api_components(session.host, discovery), "").require_restartable()
-        return ()
+        return HostPreview()
     if url:
-        with here.plan_join(source_request(here), JoinOptions(url, founder, is_guarded=False), files) as (plan, _):
-            return (*warnings_of(plan), *(f"its API server cannot read {line}" for line in plan.unreadable))
+        wanted = replace(source_request(here), api_servers=serving)
+        with here.plan_join(wanted, JoinOptions(url, founder, is_guarded=False), files) as (plan, _):
+            return HostPreview(tuple(warnings_of(plan)), plan.unreadable)
     with here.chooser(source_request(here)) as chooser:
         staged = chooser.stage(files or None)
         found = here.facts(shall_start=True, new_files=staged)
-        return (*found.warnings, *(new_host.notices(staged, found.etcd, session.clock.now()) if staged else ()))
+        if staged is not None:  # it gets the keys of the first host
+            return HostPreview((*found.warnings, *new_host.notices(staged, found.etcd, session.clock.now())))
+    keys = KeyPlan()
+    if serving and (own := here.api_server_keys()):
+        keys = beside_peers(keys, own, (peer.text for peer in serving.values()))
+    return HostPreview((*found.warnings, *keys.notices), keys.unreadable)
 
 
 def read_files(session: Session, request: Request, source: SourceOptions) -> tuple[CompanionFile, ...]:

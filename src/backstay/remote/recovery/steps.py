@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import TypeVar
 
 from backstay import errors
+from backstay.backups.companions.host_keys import HostKeys
 from backstay.durable.room import using_reserve
 from backstay.errors.suggest import advice
 from backstay.recover import (
@@ -113,19 +115,28 @@ def join(
     founder: str,
     files: tuple[CompanionFile, ...],
     linked: tuple[str, ...],
+    serving: Mapping[str, HostKeys],
 ) -> JoinReport:
     """Join the cluster, through tunnels if hosts are `linked`. A new host gets `files` first. Raises as `recover --join` does."""
     begun = [own.plan for own in current_journal(session).recoveries(session) if isinstance(own.plan, JoinPlan)]
     with tunnels_to(linked, session, url, begun[-1] if begun else None) as urls:
-        return _join(session, request, JoinOptions(urls[0], founder, endpoints=urls[1:], is_guarded=False), files)
+        return _join(
+            session, request, JoinOptions(urls[0], founder, endpoints=urls[1:], is_guarded=False), files, serving
+        )
 
 
-def _join(session: Session, request: Request, options: JoinOptions, files: tuple[CompanionFile, ...]) -> JoinReport:
+def _join(
+    session: Session,
+    request: Request,
+    options: JoinOptions,
+    files: tuple[CompanionFile, ...],
+    serving: Mapping[str, HostKeys],
+) -> JoinReport:
     here, journal = this_host(session, request), current_journal(session)
     if not journal.recoveries(session):
         if (recovery := here.recovery).has_failed_for_good():  # standing by ends that join
             recovery.stand_by(plan_stand_by(here.facts(), recovery.moment(), session.host.root, recovery.aside()))
-        with here.plan_join(source_request(here), options, files) as (plan, facts):
+        with here.plan_join(replace(source_request(here), api_servers=serving), options, files) as (plan, facts):
             is_given_up = journal.plan.source is None and journal.own.member in journal.plan.replaces_serving
             here.recovery.join(replace(plan, gives_up_data=is_given_up), facts.staged)
     own = journal.recoveries(session)[-1]

@@ -24,16 +24,25 @@ from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover
 from backstay.host.member import hold_file
-from backstay.kube.encryption.readability import check_source, check_store
+from backstay.kube.encryption.readability import check_running, check_store, newest_values
 from backstay.recover import JoinFacts, RecoverOptions
 from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.bootstrap.old_cluster import answers_at_once
 from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join, given_up_directories
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
-from backstay.recover.host.encryption_keys import KeyPlan, key_names, plan_keys, stage_keys
+from backstay.recover.host.encryption_keys import (
+    KeyPlan,
+    beside_cluster,
+    beside_each_other,
+    beside_peers,
+    key_names,
+    plan_keys,
+    stage_keys,
+)
 from backstay.recover.host.facts import HostFacts, files_of
 from backstay.recover.host.kubernetes_release import release_notices
+from backstay.recover.host.lockout import lockout_notices
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import Candidate, Kind
@@ -85,7 +94,10 @@ class SourceRequest:
     keeps_served_data: bool = False
     """Whether the data of this host's member is wanted as it was served; see `Candidate.keeps_database`."""
     api_servers: Mapping[str, HostKeys] = field(default_factory=dict)
-    """For the preview of `recover --hosts`, which installs missing keys itself: the keys of each host that is not new."""
+    """For the preview of `recover --hosts`, which installs missing keys itself: the keys of each host that is not new.
+
+    For a join: those of the hosts that serve.
+    """
 
 
 class SourceChooser(Closing):
@@ -136,6 +148,9 @@ class SourceChooser(Closing):
         )
         keys = self._plan_keys(api_servers, reading, choice)
         choice = replace(choice, notices=(*release_notices(reading, files, found), *choice.notices))
+        if staged is None and not choice.local.reads_log_of(member.files):
+            lockout = lockout_notices(reading, member, files)
+            choice = replace(choice, lockout=lockout, notices=(*lockout, *choice.notices))
         if staged is not None and reading.candidate.is_incomplete:
             choice = replace(choice, notices=(_INCOMPLETE, *choice.notices))
         fetched = choice.local.fetched
@@ -173,28 +188,27 @@ class SourceChooser(Closing):
             keys: plan_keys(keys, check, chain(of_hosts, self._search.saved_keys(choice.companions)))
             for keys in set(api_servers.values())
         }
-        return {name: plans[keys] for name, keys in api_servers.items()}
+        return beside_each_other({name: plans[keys] for name, keys in api_servers.items()}, api_servers)
 
     def keys_to_join(self, facts: JoinFacts, stopped: HostPlan | None) -> tuple[KeyPlan, FilesOfNewHost | None]:
-        """What this host's API server needs to decrypt the cluster that it joins, and all files that the join installs.
-
-        Reading everything would burden a cluster that lacks a member, so only its Secrets are checked.
-        """
+        """The keys that this host's API server needs in the cluster that it joins, and all files that the join installs."""
         staged, credentials = facts.new_files, facts.etcd.credentials
         files = staged or files_of(self._host, stopped)
         found = discover(self._host.root, files=files)
         if facts.api_server_port is None or (own := read_host_keys(files, found)) is None:
             return KeyPlan(), staged
 
-        def saved() -> Iterator[str]:
-            self._search.recall(facts.etcd)
-            self._search.known(found, facts.etcd.client_urls, None)
-            yield from self._search.saved_keys()
+        def plan(cluster: LiveSource) -> KeyPlan:
+            newest = newest_values(cluster, own.etcd_prefix)
+            peers = [keys.text for keys in self._request.api_servers.values()]
+            reading = plan_keys(
+                own, partial(check_running, cluster, newest), chain(peers, self.saved_keys(found, facts.etcd))
+            )
+            return beside_peers(reading, own, peers) if peers else beside_cluster(reading, own, newest)
 
         options = ConnectionOptions.of([facts.url], staged.credentials(credentials) if staged else credentials)
         with LiveSource(Client(options, clock=self._clock)) as cluster:
-            check = partial(check_source, cluster, below=f"{own.etcd_prefix}/secrets/".encode())
-            keys = caught(lambda: plan_keys(own, check, saved()))
+            keys = caught(partial(plan, cluster))
         if isinstance(keys, errors.BackstayError):
             notice = f"it is unknown whether {own.path} decrypts the Secrets of that cluster: {keys.what}"
             return KeyPlan(notices=(notice,) if own.path else ()), staged
@@ -202,6 +216,12 @@ class SourceChooser(Closing):
             return keys, staged
         staged = staged or FilesOfNewHost(self._host.root, self._new_directory(_beside(facts)) / new_host.FILES)
         return stage_keys(keys, files, staged.staged.root, LocalDisk()), staged
+
+    def saved_keys(self, found: EtcdHost, etcd: Installation | None) -> Iterator[str]:
+        """The EncryptionConfigurations in the backups of `etcd`. Nothing is read before the first is needed."""
+        self._search.recall(etcd)
+        self._search.known(found, etcd.client_urls if etcd else (), None)
+        yield from self._search.saved_keys()
 
     def compare(self, facts: HostFacts, stopped: HostPlan | None) -> SourceComparison:
         """All sources of this host, for a choice among several hosts."""

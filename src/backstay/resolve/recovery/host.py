@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -10,9 +10,12 @@ from pathlib import Path
 from typing import NamedTuple, Self
 
 from backstay import errors
+from backstay.backups.companions.host_keys import HostKeys, read_host_keys
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import advice
+from backstay.etcd.health import serves_reads
+from backstay.host.api_server_readiness import is_working, readiness
 from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.host.discovery.k0s_snap import find_controller, is_of_k0s
 from backstay.recover import (
@@ -34,11 +37,16 @@ from backstay.recover import (
 from backstay.recover.distributions.k0s import refuse_new_authorities
 from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, BALANCER_SECONDS, why_kubectl_fails
 from backstay.recover.host.eligibility import external_etcd
-from backstay.recover.host.encryption_keys import KeyPlan, with_keys
+from backstay.recover.host.encryption_keys import KeyPlan, beside_peers, unreadable_problem, with_keys
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FilesOfNewHost
+from backstay.recover.host.plan import HostPlan
 from backstay.recover.join.decision import decide_join
+from backstay.recover.journal import RecoveryJournal
 from backstay.recover.observation import observe_cluster, with_hashes
+from backstay.recover.peers import accepts, with_short_deadline
+from backstay.recover.rollback import is_of_several
+from backstay.recover.rollback_keys import RollbackKeyFile, plan_old_keys, unchecked
 from backstay.recover.standby import later_than
 from backstay.repository.points.companions import CompanionFile
 from backstay.resolve.clusters import given_credentials
@@ -46,13 +54,16 @@ from backstay.resolve.recovery.choice import SourceChooser, SourceRequest
 from backstay.resolve.recovery.login import with_configured_login
 from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
 from backstay.resolve.sources import Sources
-from backstay.runtime.wait import poll
+from backstay.runtime.wait import poll, wait_until
 from backstay.telemetry import Reporter
 from backstay.verdict.description import names_of
 from backstay.verdict.membership import serving_without
 from backstay.verdict.state import HERE, ClusterState
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Healthy, Refusing, Verdict
+
+_OLD_STATE_SECONDS = 45.0
+"""The kubelet looks at its manifests every 20 s. The old state may never have worked, so a rollback does not wait much longer."""
 
 
 class PlannedBootstrap(NamedTuple):
@@ -145,9 +156,7 @@ class RecoveryHost:
         return verdict
 
     def _refusal(self) -> str:
-        if unreadable := self.recovery.unreadable():
-            return f"the API server cannot read {unreadable[0]}"
-        return self.wait_for_kubectl()
+        return unreadable_problem(self.recovery.unreadable()) or self.wait_for_kubectl()
 
     def has_api_server(self) -> bool:
         """Whether this host has an API server that uses the etcd which is recovered."""
@@ -212,6 +221,44 @@ class RecoveryHost:
                 facts = replace(facts, staged=staged)
                 plan = with_keys(plan_join(facts, began, tools.host.root), keys)
             yield plan, facts
+
+    def api_server_keys(self) -> HostKeys | None:
+        """The keys of this host's API server; None if it has no API server for this etcd, or if they are unknown."""
+        if not self.has_api_server():
+            return None
+        return read_host_keys(files_of(self.tools.host, self.recovery.stopped()), self.discover())
+
+    def plan_old_keys(self, plan: HostPlan, hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan] | None:
+        """`plan_old_keys` with the backups that this host knows."""
+        self.tools.progress.begin("checking the encrypted values", None)
+        found = self.discover()
+        with self.chooser(SourceRequest("", self.sources)) as chooser:
+            return plan_old_keys(plan, hosts, partial(chooser.saved_keys, found, found.chosen))
+
+    def keys_to_roll_back(self, journal: RecoveryJournal) -> KeyPlan:
+        """What the API server needs after the rollback of a finished recovery."""
+        files = files_of(self.tools.host, self.recovery.stopped())
+        if journal.plan.api_server_port is None or (present := read_host_keys(files, self.discover())) is None:
+            return KeyPlan()
+        own = RollbackKeyFile(HostFiles(files.root), [journal.path.parent]).read(present)
+        plans = self.plan_old_keys(journal.plan, {HERE: own})
+        keys = plans[HERE] if plans else unchecked(own)
+        # A host whose file the recovery did not replace keeps the present keys.
+        return beside_peers(keys, own, [present.text]) if is_of_several(journal.plan) else keys
+
+    def wait_for_old_state(self, plan: HostPlan) -> bool:
+        """After the rollback of `plan`: whether etcd and the API server answer."""
+        tools = self.tools
+        credentials = tools.credentials.with_defaults(plan.credentials)
+        options = with_short_deadline([plan.client_url], credentials)
+
+        def answers() -> bool:
+            if not accepts(plan.client_url) or serves_reads(options, clock=tools.clock) is False:
+                return False
+            return plan.api_server_port is None or is_working(readiness(plan.api_server_port, plan.api_server_address))
+
+        tools.progress.begin("waiting for the control plane", None)
+        return bool(wait_until(answers, tools.clock, timeout=_OLD_STATE_SECONDS))
 
     def join_facts(self, asked: JoinOptions, new_files: FilesOfNewHost | None) -> JoinFacts:
         """This host and the cluster that it joins, as they are now. Raises as `gather_join` does."""

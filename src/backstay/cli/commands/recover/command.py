@@ -252,7 +252,7 @@ def _recover_this_host(call: Call, request: RecoverRequest) -> int | None:
             case Resume():
                 return conversation.carry_out(lambda: here.recovery.resume(request.answers))
             case Rollback(before):
-                conversation.roll_back(before, request.answers)
+                return conversation.roll_back(before, request.answers)
             case Look():
                 _look(call, here)
             case StandBy() if distribution_of(found) is Distribution.K0S:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from backstay.cli.commands.recover import reports
-from backstay.cli.commands.recover.rollback import loss_rows
+from backstay.cli.commands.recover.rollback import key_rows, loss_rows
 from backstay.cli.output.tables import bullets, columns, pairs
 from backstay.recover.bootstrap.report import SAVE_NOW
 from backstay.recover.rollback import RollbackLoss
@@ -122,6 +122,7 @@ def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss]) -> str
             ("Undoes", f"the recovery {plan.id} on {hosts}"),
             ("Steps", "stop the recovered members, then start each host with its old data"),
             *loss_rows(losses),
+            *key_rows(plan.notices, plan.unreadable),
         ]
     )
 

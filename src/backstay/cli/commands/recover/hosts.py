@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -29,9 +30,11 @@ from backstay.cli.options import statefulset
 from backstay.cli.options.hosts import administrator_of, caller_of, connected_hosts, refuse_other_options
 from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, fragment, suggest
+from backstay.errors.suggest import OWN, Command, fragment, suggest
+from backstay.recover.host.encryption_keys import unreadable_problem
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
+from backstay.remote.recovery.cluster_keys import notices_of_hosts, unreadable_on_hosts
 from backstay.remote.recovery.driver import Driver
 from backstay.remote.recovery.plan import ClusterPlan
 from backstay.remote.recovery.planner import Planner
@@ -60,9 +63,9 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
         )
     with call.progress() as progress, _connected(call, where, options, progress) as (hosts, request, driver):
         driver.take_over()
+        doctor = suggest(OWN, "backstay doctor {}", hosts.option)
         if isinstance(options.mode, Rollback):
-            _roll_back(call, driver, progress, options.cluster_name)
-            return ExitStatus.OK
+            return _roll_back(call, driver, progress, options, doctor)
         if isinstance(options.mode, NewData):
             planner = Planner(hosts, request, options.answers.gone, driver.new_plan_id(call.now()), call.clock)
             plan = driver.checked(planner.plan(driver.provide(wanted), partial(ask_for_source, call, progress)))
@@ -81,7 +84,6 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
                 driver.send_keys(plan, planner.keys)
             report = driver.recover(plan)
             progress.finish()
-    doctor = suggest(OWN, "backstay doctor {}", hosts.option)
     return show_report(
         call, report, partial(texts.report_text, report, in_full=wants_details(call)), report.problem, doctor
     )
@@ -101,14 +103,19 @@ def _connected(
         yield volumes.hosts, request, StatefulSetDriver(volumes, request, options.answers.gone, administrator)
 
 
-def _roll_back(call: Call, driver: Driver, progress: Progress, cluster_name: str) -> None:
-    plan, losses = driver.plan_to_roll_back(cluster_name)
-    if show_plan(call, progress, plan, lambda: texts.rollback_plan_text(plan, losses)):
-        confirm_rollback(call, losses, cluster_name)
-        with outliving_the_terminal():
-            report = driver.roll_back()
-            progress.finish()
-        call.show(report, lambda: texts.rollback_text(report))
+def _roll_back(call: Call, driver: Driver, progress: Progress, options: RecoverRequest, doctor: Command) -> int:
+    plan, losses = driver.plan_to_roll_back(options.cluster_name)
+    keys = driver.keys_to_roll_back()
+    plan = replace(plan, notices=notices_of_hosts(keys), routine_notices=(), unreadable=unreadable_on_hosts(keys))
+    if not show_plan(call, progress, plan, lambda: texts.rollback_plan_text(plan, losses)):
+        return ExitStatus.OK
+    confirm_unreadable(call, plan.unreadable, skip=options.skip_preflight)
+    confirm_rollback(call, losses, options.cluster_name)
+    with outliving_the_terminal():
+        driver.send_rollback_keys(keys)
+        report = driver.roll_back()
+        progress.finish()
+    return show_report(call, report, lambda: texts.rollback_text(report), unreadable_problem(plan.unreadable), doctor)
 
 
 def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -16,7 +16,7 @@ import click
 from backstay import errors
 from backstay.cli.commands.recover import reports as texts
 from backstay.cli.commands.recover.distributions import SEVERAL, needs_all_controllers
-from backstay.cli.commands.recover.rollback import confirm_rollback, loss_rows
+from backstay.cli.commands.recover.rollback import confirm_rollback, key_rows, loss_rows
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.output.line_wrap import paragraph
@@ -47,7 +47,8 @@ from backstay.recover.bootstrap import new_data
 from backstay.recover.bootstrap.facts import RecoverFacts
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import SAVE_NOW
-from backstay.recover.host.encryption_keys import unreadable_error
+from backstay.recover.host.encryption_keys import KeyPlan, unreadable_error, unreadable_problem
+from backstay.recover.rollback import may_serve_alone
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.reader import caught
 from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder, stop_order_warning
@@ -168,13 +169,28 @@ class Conversation:
                 refuse_healthy_member(self.here.join_facts(options, facts.new_files), typed)
             return self.carry_out(lambda: self.recovery.join(plan, facts.staged))
 
-    def roll_back(self, before: str, answers: Answers) -> None:
+    def roll_back(self, before: str, answers: Answers) -> int:
         """Undo the last recovery, or the one with the id `before`."""
         loss = self.recovery.rollback_loss(before, self.cluster_name)
-        rows = [("Undoes", f"the recovery {loss.id} of {loss.member}"), *loss_rows([loss])]
-        if show_plan(self.call, self.progress, loss, lambda: pairs(rows)):
-            typed = confirm_rollback(self.call, [loss], self.cluster_name)
-            self.carry_out(lambda: self.recovery.rollback(before, answers, typed))
+        finished = self.recovery.finished_recovery(before)
+        keys = KeyPlan() if finished is None else self.here.keys_to_roll_back(finished)
+        rows = [
+            ("Undoes", f"the recovery {loss.id} of {loss.member}"),
+            *loss_rows([loss]),
+            *key_rows(keys.notices, keys.unreadable),
+        ]
+        plan = {**asdict(loss), "notices": keys.notices, "unreadable": keys.unreadable}
+        if not show_plan(self.call, self.progress, plan, lambda: pairs(rows)):
+            return ExitStatus.OK
+        confirm_unreadable(self.call, keys.unreadable, skip=self.here.tools.skip_preflight)
+        typed = confirm_rollback(self.call, [loss], self.cluster_name)
+
+        def undo() -> RollbackReport:
+            awaited = finished.plan if finished and not keys.unreadable and may_serve_alone(finished.plan) else None
+            report = self.recovery.rollback(before, answers, typed, keys)
+            return replace(report, answers=awaited is not None and self.here.wait_for_old_state(awaited))
+
+        return self.carry_out(undo, problem=unreadable_problem(keys.unreadable))
 
     def show_open_recovery(self) -> None:
         """The dry run of --resume."""
@@ -225,9 +241,9 @@ class Conversation:
             self.call.confirm("Do this now?")
             self.carry_out(lambda: self.recovery.stand_by(plan, answers))
 
-    def carry_out(self, work: Callable[[], Any]) -> int:
+    def carry_out(self, work: Callable[[], Any], problem: str = "") -> int:
         """Do the confirmed `work`, show its report, and return the exit status. New data is backed up first."""
-        problem, began = "", self.call.now()
+        began = self.call.now()
         with outliving_the_terminal():
             try:
                 report = work()

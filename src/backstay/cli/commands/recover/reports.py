@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.cli.output.times import moment, time_cell
-from backstay.errors.suggest import options
+from backstay.errors.suggest import OWN, options, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
 from backstay.recover import (
     JoinPlan,
@@ -362,7 +362,12 @@ def rollback_text(report: RollbackReport) -> str:
     rows: list[tuple[str, object]] = [("Rolled back", report.id), ("Old data", ", ".join(report.restored) or "none")]
     if report.kept:
         rows.append(("Kept", f"the data of the recovery, in {', '.join(report.kept)}"))
-    rows += [("Started", ", ".join(report.started) or "nothing"), ("Journal", report.journal)]
+    started = ", ".join(report.started)
+    if report.answers or not started:
+        rows.append(("Started", started or "nothing"))
+    else:
+        rows.append(("Starting", f"{started}; `{suggest(OWN, 'sudo backstay doctor')}` shows whether they work"))
+    rows.append(("Journal", report.journal))
     return "\n\n".join([*notes(report.notes), pairs(rows)])
 
 

@@ -8,6 +8,7 @@ from datetime import datetime
 
 import click
 
+from backstay.cli.commands.recover.reports import unreadable_rows
 from backstay.cli.context import Call
 from backstay.recover.rollback import OldData, RollbackLoss, greatest_loss, refuse_unnamed
 
@@ -23,6 +24,11 @@ def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
     if all(one.old_data is not OldData.PRESENT for one in losses):
         lost = f"all keys on {', '.join(one.member for one in losses)}, which had none before; the directory with them is kept"
     return [("Date", f"{began:%Y-%m-%d %H:%M} UTC"), ("Loses", lost)]
+
+
+def key_rows(notices: Sequence[str], unreadable: Sequence[str]) -> list[tuple[str, object]]:
+    """What the API servers need for the old data, as rows of a plan."""
+    return [*(("Encryption", notice) for notice in notices), *unreadable_rows(unreadable)]
 
 
 def confirm_rollback(call: Call, losses: Sequence[RollbackLoss], cluster_name: str) -> str:
