@@ -6,6 +6,7 @@ relation          `compare`: same, ahead, behind, diverged, unrelated or unknown
 key_loss          the one rule for a loss of keys
 breaks            whether a state fails to continue a backup, or has lost many keys; what a recovery has decided about that
 deletions         when the keys of a deletion count as back; `deletion_files` stores them
+holds             what a person is told about a held backup, and when that ends; `repository_holds` reads those of a repository
 events            one message for the findings of all places about the same loss
 heads             the states that no other state contains
 mass_deletion     finds the last revision before most keys were deleted

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from backstay.formats.acceptance import Acceptance
+from backstay.history.holds import KeptBackup
 from backstay.history.key_loss import has_fallen
 from backstay.repository.format_1 import ACCEPTED
-from backstay.repository.retention.break_holds import KeptBackup
 from backstay.text.typed_json import from_json, to_json
 
 

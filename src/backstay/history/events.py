@@ -15,7 +15,7 @@ from backstay.errors.suggest import OWN, Command, advice, arguments, fragment, o
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.deletion import Deletion
 from backstay.history.deletions import NAMESPACES
-from backstay.repository.retention.break_holds import KeptBackup, LossFinding
+from backstay.history.holds import KeptBackup, LossFinding
 from backstay.text.plural import counted, plural
 from backstay.text.times import moment_text
 

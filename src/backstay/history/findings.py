@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import advice
-from backstay.history.chain import forgotten_in_a_row
+from backstay.history.chain import Measures, forgotten_in_a_row, sign_of_loss
+from backstay.history.holds import KeptBackup, LossFinding
 from backstay.history.proof import StoredBackup
-from backstay.repository.retention.break_holds import KeptBackup, LossFinding
 
 _MOST_FIRST_BACKUPS = 3
 """The pods of a CronJob share a key, and each of the usual three nodes begins without a memory."""
@@ -24,8 +25,37 @@ BACKUP_UNCOMPARED = declare(
 )
 
 
-def uncompared_finding(place: str, kept: KeptBackup, *, release: str) -> Finding:
-    """The finding about the `kept` backup in `place`. `release` is the step with which a person releases it."""
+class Gap(NamedTuple):
+    """The `last` backup before a gap in the chain. `source` names it for --from, and `release` is the step that gives it up."""
+
+    last: StoredBackup
+    source: str
+    release: str
+    is_plain: bool = False
+
+
+def uncompared_findings(
+    place: str,
+    gaps: Iterable[Gap],
+    backups: Sequence[StoredBackup],
+    measures: Mapping[str, Measures],
+    max_key_loss: float,
+) -> Iterator[Finding]:
+    """A finding for each of the `gaps` among `backups` that has a sign of loss."""
+    for gap in gaps:
+        if sign := sign_of_loss(gap.last, backups, measures, max_key_loss):
+            kept = KeptBackup(
+                name=gap.last.id,
+                source=gap.source,
+                since=gap.last.time,
+                until=sign.time,
+                counts=sign.counts,
+                is_plain=gap.is_plain,
+            )
+            yield _uncompared_finding(place, kept, gap.release)
+
+
+def _uncompared_finding(place: str, kept: KeptBackup, release: str) -> Finding:
     finding = BACKUP_UNCOMPARED.at(
         place,
         f"no later backup was compared with {kept.name} of {kept.since:%Y-%m-%d %H:%M} UTC, and etcd may have lost data",

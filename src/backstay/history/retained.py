@@ -9,8 +9,8 @@ from datetime import datetime
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.formats.comparison import Outcome
-from backstay.history.chain import Measures, before_gaps, sign_of_loss
-from backstay.history.findings import forgetful_findings, uncompared_finding
+from backstay.history.chain import Measures, before_gaps
+from backstay.history.findings import Gap, forgetful_findings, uncompared_findings
 from backstay.history.last_backups import LastBackup
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
 from backstay.policy.key_loss import MAX_KEY_LOSS
@@ -22,7 +22,7 @@ from backstay.repository.notes.releases import read_releases
 from backstay.repository.points.damage import lost_points
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import KeptBackup, read_break_holds, recovery_that_released
+from backstay.repository.retention.break_holds import read_break_holds, recovery_that_released
 from backstay.repository.retention.holds import Hold
 
 
@@ -169,14 +169,15 @@ def gap_findings(
         )
         for one in backups
     }
-    for point in points:
-        if sign := sign_of_loss(stored_backup(point), backups, measures, max_key_loss):
-            kept = KeptBackup(
-                name=point.id, source=f"{name}@{point.id}", since=point.time, until=sign.time, counts=sign.counts
-            )
-            release = advice("run `backstay hold remove {} {} --reason TEXT`", name, point.id)
-            findings += (uncompared_finding(name, kept, release=release),)
-    return findings
+    gaps = (
+        Gap(
+            stored_backup(point),
+            source=f"{name}@{point.id}",
+            release=advice("run `backstay hold remove {} {} --reason TEXT`", name, point.id),
+        )
+        for point in points
+    )
+    return (*findings, *uncompared_findings(name, gaps, backups, measures, max_key_loss))
 
 
 def is_revoked(repository: Repository, key: str) -> bool:

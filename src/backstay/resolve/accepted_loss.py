@@ -22,8 +22,9 @@ from backstay.errors.suggest import advice, fragment
 from backstay.formats.acceptance import Acceptance
 from backstay.history.acceptance import acceptance_of, encode_acceptance
 from backstay.history.events import Event
+from backstay.history.holds import KeptBackup
 from backstay.repository.notes.releases import Release, put_release
-from backstay.repository.retention.break_holds import KeptBackup, open_breaks
+from backstay.repository.retention.break_holds import open_breaks
 from backstay.repository.retention.holds import release_hold
 from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
 from backstay.telemetry import SilentReporter

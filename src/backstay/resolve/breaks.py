@@ -6,12 +6,9 @@ from collections.abc import Iterable
 
 from backstay.errors.findings import Finding
 from backstay.formats.deletion import Deletion
+from backstay.history.holds import LossFinding, warnings_among
+from backstay.history.repository_holds import hold_findings
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import (
-    LossFinding,
-    hold_findings,
-    warnings_among,
-)
 from backstay.resolve.repositories import Access, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter

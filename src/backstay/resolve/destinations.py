@@ -31,12 +31,12 @@ from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
 from backstay.formats.acceptance import Acceptance
 from backstay.history.acceptance import decode_acceptances, is_accepted_elsewhere
+from backstay.history.holds import LossFinding
 from backstay.history.key_loss import KeyCount
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.notes.releases import read_releases
 from backstay.repository.record.entries import Promise, RepositoryRpo
 from backstay.repository.repository import Documents, Repository
-from backstay.repository.retention.break_holds import LossFinding
 from backstay.resolve.accepted_loss import give_up, noted_on_host
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.repositories import Access, opened_destination, opened_repository, state_of

@@ -15,12 +15,12 @@ from backstay.backups.restore.verify import store_fact, verify
 from backstay.backups.retention.mark import require_maintainer, undelete
 from backstay.backups.retention.object_lock import lock_again, lock_held
 from backstay.errors.findings import Finding, Severity
+from backstay.history.repository_holds import break_findings
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import read_facts, unresolved_failures
 from backstay.repository.points.draft import Writer
 from backstay.repository.repository import Repository, open_repository
-from backstay.repository.retention.break_holds import break_findings
 from backstay.resolve.breaks import name_of
 from backstay.resolve.inherited_backup import release_continued
 from backstay.resolve.manual_backup import BackupRequest, ManualBackup

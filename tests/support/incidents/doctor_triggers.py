@@ -36,13 +36,13 @@ from backstay.etcd.messages.results import Alarm, AlarmType, Header
 from backstay.formats.membership import Member as RaftMember
 from backstay.formats.wal import Metadata
 from backstay.history.fingerprint import Fingerprint
+from backstay.history.holds import HISTORY_BREAK
 from backstay.host import ClockState, Connection, Listener, LockHolder, Process
 from backstay.host.discovery import Discovery, Installation, InstallationKind, KubernetesServer, StaticPod
 from backstay.host.discovery.search import INSTALLATION_UNREADABLE
 from backstay.host.member.processes import RemovedFile
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import LogEnd
-from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import ClusterId, MemberId, Revision

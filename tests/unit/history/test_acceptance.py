@@ -8,7 +8,7 @@ import pytest
 
 from backstay.formats.break_kind import BreakKind
 from backstay.history.acceptance import acceptance_of, decode_acceptances, encode_acceptance, is_accepted_elsewhere
-from backstay.repository.retention.break_holds import KeptBackup
+from backstay.history.holds import KeptBackup
 
 
 def loss(first_night: int, last_night: int, *counts: int) -> KeptBackup:

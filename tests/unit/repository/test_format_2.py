@@ -19,6 +19,7 @@ from backstay.crypto.object_encryption import ObjectClass, SealWriter, decode_he
 from backstay.crypto.signatures import SigningKey, read_document
 from backstay.durable import LocalDisk
 from backstay.formats.break_kind import BreakKind
+from backstay.history.repository_holds import hold_findings
 from backstay.repository.compression import pack
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.notes.releases import Release, put_release, read_releases
@@ -27,7 +28,6 @@ from backstay.repository.record.segments import append, delete_covered, read_rec
 from backstay.repository.repository import Repository, open_repository
 from backstay.repository.retention.break_holds import (
     carry_hold,
-    hold_findings,
     open_breaks,
     read_break_holds,
     recovery_that_released,

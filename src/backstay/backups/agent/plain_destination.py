@@ -32,7 +32,7 @@ from backstay.backups.plain.cleanup import clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination, assessment_at, examine, flaw_of_bytes, origin_at
 from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, record_name
-from backstay.backups.plain.holds import hold_findings
+from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.origin import Origin
 from backstay.backups.plain.upload import pack
 from backstay.backups.plain.vanished_backups import vanished_findings
@@ -41,12 +41,12 @@ from backstay.durable import Disk
 from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.history.breaks import with_evidence
+from backstay.history.holds import warnings_among
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
-from backstay.repository.retention.break_holds import warnings_among
 from backstay.snapshot.members import members_of
 from backstay.telemetry import SilentProgress
 
@@ -183,7 +183,7 @@ class OpenPlainCopy:
         copy = self._copy
         findings = [
             *self._former_breaks(),
-            *hold_findings(self._destination, copy.name, self._cluster, self._last_backups()),
+            *held_file_findings(self._destination, copy.name, self._cluster, self._last_backups()),
         ]
         if (host := self._last_backups()) is not None:
             findings += revert_findings(self._destination, copy.name, host)
@@ -229,7 +229,7 @@ class OpenPlainCopy:
 
     def _former_breaks(self) -> list[Finding]:
         origins = (Origin(name=last.cluster) for last in self._under_former_names())
-        return [found for origin in origins for found in hold_findings(self._destination, self._copy.name, origin)]
+        return [found for origin in origins for found in held_file_findings(self._destination, self._copy.name, origin)]
 
     def _remembered(self) -> list[LastBackup]:
         return host.read() if (host := self._last_backups()) is not None else []

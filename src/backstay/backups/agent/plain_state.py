@@ -8,7 +8,7 @@ from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.repository_state import is_in_future
 from backstay.backups.plain.breaks import gap_findings, revert_findings
 from backstay.backups.plain.destination import Destination, Holdings, uncompared_files
-from backstay.backups.plain.holds import hold_findings
+from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.origin import Origin
 from backstay.formats.assessment import NOT_ASSESSED
 from backstay.history.last_backups import LastBackups
@@ -31,7 +31,7 @@ def plain_state(
     dated.sort(key=lambda file: (file.saved, file.name), reverse=True)
     newest = next((file for file in dated if not file.assessment.is_stale), None)
     waiting = uncompared_files(holdings.backups, holdings.released)
-    breaks = hold_findings(destination, name, cluster, host)
+    breaks = held_file_findings(destination, name, cluster, host)
     return CopyState(
         point=newest.name if newest else "",
         newest=newest.saved if newest else None,

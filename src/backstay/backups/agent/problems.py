@@ -9,7 +9,7 @@ from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.known_values import current_shell
 from backstay.errors.suggest import Command, Sentence
-from backstay.repository.retention.break_holds import Suspicion
+from backstay.history.holds import Suspicion
 from backstay.runtime.quick_dataclass import dataclass
 
 

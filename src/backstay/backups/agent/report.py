@@ -13,9 +13,9 @@ from backstay.backups.agent.gaps import Promises, Span, find_spans, spans_until
 from backstay.backups.agent.status import ClusterStatus
 from backstay.errors.findings import Finding, Severity, catalogue
 from backstay.errors.suggest import advice
+from backstay.history.holds import HISTORY_BREAK
 from backstay.repository.record.entries import OK, WRITTEN_OFF, Entry, Kind, Promise
 from backstay.repository.record.segments import Record
-from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.runtime.quick_dataclass import dataclass
 
 _ONE_EVENT = timedelta(hours=1)

@@ -45,7 +45,9 @@ from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
 from backstay.history.breaks import with_evidence
+from backstay.history.holds import AFTER_UNHELD_BREAK, HISTORY_BREAK
 from backstay.history.key_loss import KeyCount
+from backstay.history.repository_holds import hold_findings
 from backstay.history.retained import gap_findings, released_backups
 from backstay.history.spares import lineages_of_spares
 from backstay.policy.retention.policy import Policy
@@ -70,7 +72,6 @@ from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_c
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.record.entries import Entry
 from backstay.repository.repository import Documents, Entropy, Repository
-from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, hold_findings
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import outcome

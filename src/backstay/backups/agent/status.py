@@ -25,11 +25,11 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.known_values import known
 from backstay.errors.suggest import advice
 from backstay.history.events import Event, find_events
+from backstay.history.holds import HISTORY_BREAK, Suspicion
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.points.name_conflicts import NAME_SHARED
 from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
-from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
 

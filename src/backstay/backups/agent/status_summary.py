@@ -11,9 +11,9 @@ from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.status import ClusterStatus
 from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE
 from backstay.history.findings import BACKUP_UNCOMPARED
+from backstay.history.holds import HISTORY_BREAK, Suspicion
 from backstay.repository.points.name_conflicts import NAME_SHARED
 from backstay.repository.record.entries import Entry
-from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
 from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.text.plural import plural
 from backstay.text.times import day_text, moment_text

@@ -49,9 +49,9 @@ from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, advice, in_a_row, suggest
 from backstay.history.events import find_events
+from backstay.history.holds import HISTORY_BREAK
 from backstay.repository.notes.turns import Heartbeat
 from backstay.repository.record.entries import STALE
-from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.snapshot.verify import Level
 from backstay.text.values import span_text
 

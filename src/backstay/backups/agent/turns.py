@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, TypeVar
 from backstay import errors
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.objectives import Promised
+from backstay.history.repository_holds import break_findings
 from backstay.repository.notes.turns import Claim, Heartbeat, TurnNotes
-from backstay.repository.retention.break_holds import break_findings
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import Workers
 from backstay.telemetry.log import describe_failure

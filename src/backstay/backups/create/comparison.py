@@ -30,12 +30,13 @@ from backstay.backups.create.continuity import (
     release_settled_breaks,
 )
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.create.restored_keys import settle_deletions
+from backstay.backups.create.restored_keys import RepositoryDeletionHolds
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome
 from backstay.history.breaks import Break, find_break
 from backstay.history.findings import BACKUP_UNCOMPARED
+from backstay.history.holds import HISTORY_BREAK, settle_deletions
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, Memory
 from backstay.repository.lineage.catalogue import read_catalogue, read_manifest
@@ -43,7 +44,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy, Repository
-from backstay.repository.retention.break_holds import HISTORY_BREAK, open_breaks, put_break_hold
+from backstay.repository.retention.break_holds import open_breaks, put_break_hold
 from backstay.runtime.clock import Clock
 
 BACKUP_NOT_REMEMBERED = declare(
@@ -187,7 +188,8 @@ class Comparer:
             self._compare_counts(new)
         if not continuity.is_overtaken:
             with suppress(errors.BackstayError):  # the hold stays, and the next backup tries again
-                settle_deletions(repository, state, new, max_key_loss=limit, entropy=entropy)
+                holds = RepositoryDeletionHolds(repository, state, new.cluster, entropy)
+                settle_deletions(holds, state.last_backups(new.cluster), new, limit)
         state.keep_holds(repository)
         try:
             if not known:

@@ -1,12 +1,16 @@
-"""Ends the warning and the hold of a deletion whose keys are back, by the rules of `history.deletions`.
+"""Stores in a repository that the keys of a deletion are back, as `history.holds` has decided.
 
 A hold may have the last backups of several hosts. Each host stores a release for its own, and the hold ends when all have one.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from operator import attrgetter
+
 from backstay.backups.create.host_state import WriterState
 from backstay.history.deletions import KEPT_AFTER_RESTORE
+from backstay.history.holds import KeysBack
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import held_before_breaks
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -18,37 +22,36 @@ from backstay.repository.retention.holds import Hold, put_hold, release_hold
 _RESTORED = "the keys that were deleted after this backup are back"
 
 
-def settle_deletions(
-    repository: Repository, state: WriterState, new: LastBackup, *, max_key_loss: float, entropy: Entropy
-) -> None:
-    """Compare the `new` backup with each open deletion of its cluster. Raises the errors of the storage and of writing."""
-    host = state.last_backups(new.cluster)
-    holds = [hold for hold in open_breaks(repository, new.cluster) if hold.is_for_deletion]
-    host.deletions.keep_only([point for hold in holds for point in hold.points])
-    if not holds:
-        return
-    told = {
-        (point, release.most_keys_back, release.all_keys_back)
-        for release in read_releases(repository)
-        for point in release.points
-    }
+class RepositoryDeletionHolds:
+    """The `DeletionHolds` of `cluster` in a repository. Raises the errors of the storage."""
 
-    def tell(point: str, *, most_keys_back: str = "", all_keys_back: str = "") -> None:
-        if (point, most_keys_back, all_keys_back) not in told:
-            release = Release(new.time, (point,), new.id, most_keys_back=most_keys_back, all_keys_back=all_keys_back)
-            put_release(repository, release, state.signing_key(), entropy)
-            told.add((point, most_keys_back, all_keys_back))
+    def __init__(self, repository: Repository, state: WriterState, cluster: str, entropy: Entropy) -> None:
+        self._repository = repository
+        self._state = state
+        self._entropy = entropy
+        self._holds = {hold.id: hold for hold in open_breaks(repository, cluster) if hold.is_for_deletion}
+        self._releases = list(read_releases(repository)) if self._holds else []
 
-    for hold in holds:
-        with_repaired = [hold, *same_holds(hold, holds)]
-        for deletion in host.follow_deletions(hold.points, new, max_key_loss):
-            for same in with_repaired if deletion.restored is not None else ():
-                tell(deletion.backup, most_keys_back=same.id)
-            if not deletion.missing:
-                tell(deletion.backup, all_keys_back=hold.id)
-        cleared = {point for point, _, all_keys_back in told if all_keys_back == hold.id}
-        if cleared and cleared >= held_before_breaks([hold], read_catalogue(repository)):
-            _replace_holds(repository, with_repaired, state, new, entropy)
+    def held_backups(self) -> Mapping[str, Sequence[str]]:
+        return {name: hold.points for name, hold in self._holds.items()}
+
+    def record(self, deletion: str, back: KeysBack, new: LastBackup) -> None:
+        hold = self._holds[deletion]
+        with_repaired = [hold, *same_holds(hold, self._holds.values())]
+        for backup in back.mostly:
+            for same in with_repaired:
+                self._put_once(Release(new.time, (backup,), new.id, most_keys_back=same.id))
+        for backup in back.wholly:
+            self._put_once(Release(new.time, (backup,), new.id, all_keys_back=hold.id))
+        cleared = {point for release in self._releases if release.all_keys_back == hold.id for point in release.points}
+        if cleared and cleared >= held_before_breaks([hold], read_catalogue(self._repository)):
+            _replace_holds(self._repository, with_repaired, self._state, new, self._entropy)
+
+    def _put_once(self, release: Release) -> None:
+        news = attrgetter("points", "most_keys_back", "all_keys_back")
+        if news(release) not in map(news, self._releases):
+            put_release(self._repository, release, self._state.signing_key(), self._entropy)
+            self._releases.append(release)
 
 
 def _replace_holds(

@@ -27,15 +27,16 @@ from backstay.backups.plain.destination import (
     uncompared_files,
 )
 from backstay.backups.plain.file_names import HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, parse_name
-from backstay.backups.plain.holds import by_name, held_backups, read_hold, settle_deletions
+from backstay.backups.plain.holds import PlainDeletionHolds, by_name, held_backups, read_hold
 from backstay.backups.plain.metadata_file import BackupRecord, with_comparison
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.backups.plain.upload import Parcel, bring
 from backstay.durable import Disk
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
-from backstay.formats.break_kind import BreakKind, encode_hold_reason
+from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import NOT_COMPARED, Outcome
+from backstay.formats.hold_file import HoldFile, encode_hold_file
 from backstay.formats.membership import Member
 from backstay.history.breaks import (
     Break,
@@ -47,16 +48,16 @@ from backstay.history.breaks import (
     is_released_by_recovery,
     revert_break,
 )
-from backstay.history.chain import Measures, before_gaps, has_witness, sign_of_loss
-from backstay.history.findings import forgetful_findings, uncompared_finding
+from backstay.history.chain import Measures, before_gaps, has_witness
+from backstay.history.findings import Gap, forgetful_findings, uncompared_findings
 from backstay.history.fingerprint import Fingerprint, file_digest
+from backstay.history.holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, settle_deletions
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups, Memory
 from backstay.history.proof import StoredBackup, before_breaks
 from backstay.history.relation import Relation, compare
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention, Whose
-from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, KeptBackup
 from backstay.text.values import hex_id
 
 _log = logging.getLogger(__name__)
@@ -140,7 +141,7 @@ def store_compared(
             absent = LastBackups(StateDirectory(saved.state_directory).absent_disks, cluster, location, disk)
             _compare_across_disks(destination, absent, memory, saved)
         with _only_logged():
-            settle_deletions(destination, parcel.cluster, host, new, saved.max_key_loss)
+            settle_deletions(PlainDeletionHolds(destination, parcel.cluster), host, new, saved.max_key_loss)
         with _only_logged():
             host.add(replace(new, time=now), _continued(memory, comparison.outcome))
     return StoredFile(broken if held else None, failure)
@@ -304,21 +305,18 @@ def gap_findings(
     certain = (one for one in own.values() if by_name(cluster).whose(one.origin) is Whose.OWN)
     findings = forgetful_findings(name, stored_backups(certain))
     before = files_before_gaps(holdings, cluster, remembered)
-    for last in (backup for backup in backups if backup.id in before):
-        if sign := sign_of_loss(last, backups, measures, max_key_loss):
-            kept = KeptBackup(
-                name=last.id, source=last.id, since=last.time, until=sign.time, counts=sign.counts, is_plain=True
-            )
-            findings += (
-                uncompared_finding(name, kept, release=f"create the empty file {last.id}{RELEASE_SUFFIX} beside it"),
-            )
-    return findings
+    gaps = (
+        Gap(last, source=last.id, release=f"create the empty file {last.id}{RELEASE_SUFFIX} beside it", is_plain=True)
+        for last in backups
+        if last.id in before
+    )
+    return (*findings, *uncompared_findings(name, gaps, backups, measures, max_key_loss))
 
 
 def is_held_on_suspicion(destination: Destination, backup: str) -> bool:
     """Whether the hold of `backup` rests only on the number of keys. Raises the errors of the storage."""
     hold = read_hold(destination, backup)
-    return hold.kind.is_suspicion or bool(hold.progress)
+    return hold.is_suspicion or hold.has_most_keys_back
 
 
 def _reported(destination: Destination, cluster: Origin, *, is_reverted: bool) -> set[str]:
@@ -339,7 +337,7 @@ def compare_renamed(destination: Destination, former: LastBackup, saved: SavedSt
 
 def _put_hold(destination: Destination, name: str, broken: Break) -> None:
     with contextlib.suppress(errors.BlobExists):
-        destination.store.put(name + HOLD_SUFFIX, f"{encode_hold_reason(broken.kind)} ({broken.evidence})\n".encode())
+        destination.store.put(name + HOLD_SUFFIX, encode_hold_file(HoldFile.of_break(broken.kind, broken.evidence)))
 
 
 def released_files(destination: Destination, cluster: Origin = ANY) -> frozenset[str]:

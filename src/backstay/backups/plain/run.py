@@ -15,7 +15,7 @@ from backstay.backups.plain.cleanup import Cleanup, clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination, examine
 from backstay.backups.plain.file_names import PREFIX, free_time
-from backstay.backups.plain.holds import hold_findings
+from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.metadata_file import BackupRecord
 from backstay.backups.plain.upload import Parcel, pack
 from backstay.backups.plain.vanished_backups import vanished_findings
@@ -24,10 +24,10 @@ from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding
 from backstay.history.breaks import with_evidence
 from backstay.history.fingerprint import fingerprint_of
+from backstay.history.holds import warnings_among
 from backstay.history.last_backups import LastBackups
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention
-from backstay.repository.retention.break_holds import warnings_among
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
@@ -157,7 +157,7 @@ def _store(
     if uncompared is not None:
         return Arrival(location, cleanup_failure=uncompared)
     try:
-        breaks = with_evidence(warnings_among(hold_findings(destination, location, parcel.cluster)), broken)
+        breaks = with_evidence(warnings_among(held_file_findings(destination, location, parcel.cluster)), broken)
         breaks += gap_findings(examine(destination, parcel.cluster), location, parcel.cluster, ())
         cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
     except errors.BackstayError as problem:

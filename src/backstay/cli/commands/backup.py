@@ -19,8 +19,8 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import pairs
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
+from backstay.history.holds import HISTORY_BREAK
 from backstay.repository.notes.tags import require_tag
-from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.repository.retention.holds import LONGEST_REASON
 from backstay.resolve.breaks import warn_of, warn_of_breaks
 from backstay.resolve.connection_options import ConnectionSettings

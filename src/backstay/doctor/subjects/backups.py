@@ -14,7 +14,7 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.history.events import joined
-from backstay.repository.retention.break_holds import Suspicion, suspicion_finding
+from backstay.history.holds import Suspicion, suspicion_finding
 
 _MOST_NAMED = 5
 OLD = timedelta(hours=26)

@@ -17,11 +17,11 @@ from backstay.errors.unknown import Unknown, known
 from backstay.etcd.messages.results import Member
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
 from backstay.history.events import joined
+from backstay.history.holds import HISTORY_BREAK
 from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded
 from backstay.host.discovery import InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.https.loopback import is_loopback
-from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.text.values import hex_id
 from backstay.verdict.membership import name_of, serving_clusters
 from backstay.verdict.state import FIRST_REVISION, MemberState

@@ -21,12 +21,12 @@ from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
 from backstay.history.fingerprint import Fingerprint
+from backstay.history.holds import Suspicion, warnings_among
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host
 from backstay.host.discovery import EtcdHost, Installation, discover
 from backstay.policy.key_loss import MAX_KEY_LOSS
-from backstay.repository.retention.break_holds import Suspicion, warnings_among
 from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.recovery.configured_backups import (

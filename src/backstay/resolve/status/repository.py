@@ -10,6 +10,7 @@ from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.repository_state import copy_state_of, recent_entries, with_comparisons
 from backstay.backups.agent.status import ClusterStatus, CopyStatus, judge
 from backstay.backups.retention.policy_check import notice, read_marked_points
+from backstay.history.repository_holds import hold_findings
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
@@ -17,7 +18,6 @@ from backstay.repository.notes.verification_results import read_facts
 from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.points.store_keys import newest_store_keys
-from backstay.repository.retention.break_holds import hold_findings
 from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter

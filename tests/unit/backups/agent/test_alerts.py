@@ -34,7 +34,7 @@ from backstay.backups.agent.alerts import (
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.repository.retention.break_holds import suspicion_finding
+from backstay.history.holds import suspicion_finding
 from tests.support.services.alert_servers import web_hook
 
 NOW = datetime(2026, 12, 24, 18, 30, tzinfo=UTC)

@@ -1,0 +1,170 @@
+"""The rules about a backup that is held after a break: what a person is told, and when deleted keys count as back.
+
+Repositories and plain copies differ only in how they store a hold: see `repository_holds` and `backups.plain.holds`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import advice
+from backstay.formats.break_kind import BreakKind
+from backstay.formats.deletion import Deletion
+from backstay.runtime.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.history.last_backups import LastBackup, LastBackups
+
+HISTORY_BREAK = declare(
+    "history-break",
+    Severity.WARNING,
+    "A backup does not continue the backup before it: etcd was emptied or restored, its host was reverted, or somebody has "
+    "deleted more keys than `max_key_loss` allows. The last backup before this break is kept until you decide.",
+    "to get the data back, run `sudo backstay doctor` on etcd's host. If keys were deleted, first look at what is missing, with "
+    "`backstay kube lost`. If the change was intended, run `backstay hold remove --reason TEXT`",
+)
+KEYS_NOT_BACK = declare(
+    "keys-not-back",
+    Severity.NOTE,
+    "At least nine of ten keys are back after a deletion, so its warning has ended. The last backup before the deletion stays "
+    "protected until all of them are back, or until you give them up.",
+    "if you do not need the other keys, remove the hold that `backstay hold list REPO` shows",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeptBackup:
+    """The last backup before a loss in one place. It was made at `since`, and the loss was noticed at `until`."""
+
+    name: str
+    source: str
+    """The backup as --from takes it."""
+    since: datetime
+    until: datetime
+    kind: BreakKind | None = None
+    """None if nothing was compared with the backup. It then stays without a hold."""
+    hold: str = ""
+    """The id of its hold in a repository."""
+    is_plain: bool = False
+    cluster_to_name: str = ""
+    """Its cluster, if the repository also has others."""
+    deletion: Deletion | None = None
+    counts: tuple[int, ...] = ()
+    """The numbers of users' keys before and after the loss, if they are known."""
+
+    @property
+    def is_deletion(self) -> bool:
+        return self.kind is not None and self.kind.is_deletion
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LossFinding(Finding):
+    """A finding about one place. `history.events` joins those of all places into one message."""
+
+    kept: KeptBackup | None = None
+
+    @staticmethod
+    def of(finding: Finding, kept: KeptBackup | None) -> LossFinding:
+        """`finding` with the backup that it is about."""
+        if isinstance(finding, LossFinding):
+            return replace(finding, kept=kept)
+        return LossFinding(finding.code, finding.severity, finding.subject, finding.evidence, finding.remedy, kept=kept)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Suspicion(LossFinding):
+    """A `HISTORY_BREAK` that rests only on the number of keys. It must not be called a loss of data, or lead to a recovery."""
+
+    backup: str
+    """The last backup with these keys, as --from takes it."""
+
+
+def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str) -> Suspicion:
+    """The finding about many keys that are gone since `backup`, which is named as --from takes it."""
+    look = advice(
+        "see what is missing: `sudo backstay kube lost --from {}`, or without Kubernetes `sudo backstay keys {}`",
+        backup,
+        backup,
+    )
+    return Suspicion(
+        HISTORY_BREAK.code,
+        HISTORY_BREAK.severity,
+        subject,
+        evidence,
+        f"{look}; if that was intended, {if_intended}",
+        backup=backup,
+    )
+
+
+AFTER_UNHELD_BREAK = (
+    "to get the data back, run `sudo backstay recover` on etcd's host; if the change was intended, make a backup, and remove "
+    "the hold that it sets"
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenHold:
+    """A hold about which nobody has decided. `source` is its `backup` as --from takes it."""
+
+    backup: str
+    source: str
+    evidence: str
+    is_suspicion: bool
+    has_most_keys_back: bool
+    removal: str
+    """The step with which a person ends it."""
+    kept: KeptBackup | None
+
+
+def hold_finding(place: str, hold: OpenHold) -> LossFinding:
+    """A warning about `hold`, or only a note once most keys are back."""
+    if hold.has_most_keys_back:
+        evidence = f"the backup {hold.backup} stays held, because it may have deleted keys that are not back"
+        finding = KEYS_NOT_BACK.at(place, evidence, remedy=f"if you do not need them, {hold.removal}")
+    elif hold.is_suspicion:
+        finding = suspicion_finding(place, hold.evidence, hold.source, hold.removal)
+    else:
+        remedy = f"to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, {hold.removal}"
+        finding = HISTORY_BREAK.at(place, hold.evidence, remedy=remedy)
+    return LossFinding.of(finding, hold.kept)
+
+
+def warnings_among(findings: Iterable[Finding]) -> list[Finding]:
+    """`findings` without the deletions whose warning has ended."""
+    return [finding for finding in findings if finding.severity > Severity.NOTE]
+
+
+class KeysBack(NamedTuple):
+    """The held backups of one deletion whose keys are back, by the rules of `deletions`."""
+
+    mostly: Sequence[str]
+    """One of these ends the warning."""
+    wholly: Sequence[str]
+    """These need their hold only for `KEPT_AFTER_RESTORE` more."""
+
+
+class DeletionHolds(Protocol):
+    """The holds for the deletions of one cluster in one place."""
+
+    def held_backups(self) -> Mapping[str, Sequence[str]]:
+        """The backups that are held for each open deletion, by any name of that deletion."""
+
+    def record(self, deletion: str, back: KeysBack, new: LastBackup) -> None:
+        """Store what the `new` backup has shown, for all hosts."""
+
+
+def settle_deletions(holds: DeletionHolds, host: LastBackups, new: LastBackup, max_key_loss: float) -> None:
+    """Compare the `new` backup with each open deletion. Raises the errors of the storage and of writing."""
+    held = holds.held_backups()
+    host.deletions.keep_only([backup for backups in held.values() for backup in backups])
+    for name, backups in held.items():
+        followed = host.follow_deletions(backups, new, max_key_loss)
+        back = KeysBack(
+            mostly=[deletion.backup for deletion in followed if deletion.restored is not None],
+            wholly=[deletion.backup for deletion in followed if not deletion.missing],
+        )
+        holds.record(name, back, new)

@@ -1,0 +1,82 @@
+"""Reads the open holds of a repository for the findings of `holds`, without a key."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from backstay import errors
+from backstay.errors.findings import Finding
+from backstay.errors.suggest import OWN, suggest
+from backstay.formats.deletion import Deletion
+from backstay.history.holds import HISTORY_BREAK, KeptBackup, OpenHold, hold_finding, warnings_among
+from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
+from backstay.repository.record.segments import read_recent
+from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import first_held_point, has_most_keys_back, open_breaks
+from backstay.repository.retention.holds import Hold
+
+FindDeletion = Callable[[str, str], Deletion | None]
+"""What this host knows about the deletion after a backup. It gets the cluster, and the id of the backup."""
+
+
+def break_findings(repository: Repository, name: str, cluster: str = "") -> list[Finding]:
+    """The warnings among the `hold_findings`."""
+    return warnings_among(hold_findings(repository, name, cluster))
+
+
+def hold_findings(
+    repository: Repository, name: str, cluster: str = "", find_deletion: FindDeletion = lambda *_: None
+) -> list[Finding]:
+    """A finding for each of the `open_breaks`. `name` is the repository as the user types it. Raises the storage's errors."""
+    damage: list[errors.BackstayError] = []
+    try:
+        holds = open_breaks(repository, cluster, damage)
+    except DAMAGE as problem:
+        return [_unreadable_finding(name, problem)]
+    return [_unreadable_finding(name, problem) for problem in damage[:1]] + [
+        hold_finding(name, _open_hold(repository, hold, name, find_deletion)) for hold in holds
+    ]
+
+
+def _unreadable_finding(name: str, problem: errors.BackstayError) -> Finding:
+    repair = suggest(OWN, "backstay repair {} --dry-run", name)
+    return HISTORY_BREAK.at(name, f"a hold that may be for a break cannot be read: {problem}", remedy=f"run `{repair}`")
+
+
+def _open_hold(repository: Repository, hold: Hold, name: str, find_deletion: FindDeletion) -> OpenHold:
+    backup = "".join(hold.points[:1])
+    remove = suggest(OWN, "backstay hold remove {} {} --reason TEXT", name, hold.id)
+    return OpenHold(
+        backup=backup,
+        source=f"{name}@{backup}",
+        evidence=f"the backup {backup} is held since {hold.time:%Y-%m-%d %H:%M} UTC: {hold.reason}",
+        is_suspicion=hold.is_suspicion,
+        has_most_keys_back=has_most_keys_back(repository, hold),
+        removal=f"run `{remove}`",
+        kept=_kept(repository, hold, name, find_deletion),
+    )
+
+
+def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDeletion) -> KeptBackup | None:
+    if (point := first_held_point(repository, hold)) is None:
+        return None
+    known = (find_deletion(point.cluster, held) for held in hold.points)
+    deletion = next((found for found in known if found and found.is_reported), None)
+    counts, is_shared = list[int](), False
+    with suppress(errors.BackstayError):  # the warning matters more than its details
+        if hold.is_for_deletion:
+            is_shared = any(other.cluster != point.cluster for other in read_catalogue(repository).points)
+            entries = (entry for entry in read_recent(repository, point.cluster, point.time) if entry.time <= hold.time)
+            counts = [entry.keys for entry in entries if entry.keys is not None]
+    return KeptBackup(
+        name=point.id,
+        source=f"{name}@{point.id}",
+        since=point.time,
+        until=hold.time,
+        kind=hold.break_kind,
+        hold=hold.id,
+        cluster_to_name=point.cluster if is_shared else "",
+        deletion=deletion,
+        counts=(max(counts), min(counts)) if len(set(counts)) > 1 else (),
+    )
