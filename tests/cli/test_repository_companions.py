@@ -14,7 +14,7 @@ from tests.support.commands.repository_cli import RepositoryCli, forget_daily_ke
 from tests.support.kubernetes.encrypted_values import configuration, encrypt
 
 KEEPER = identity_of(b"\7" * 32)
-SECRET = b"-----BEGIN EC PRIVATE KEY----- canary-companion-41c7"
+SECRET = b"-----BEGIN EC PRIVATE KEY----- canary-companion-41c7 -----END EC PRIVATE KEY-----"
 API_SERVER = """apiVersion: v1
 kind: Pod
 spec:

@@ -229,7 +229,8 @@ class AgentRun(BaseRun):
         missed = (since or now) if is_away else None
         if missed != since:
             self._save_memory(replace(self._memory, manifest_missed=missed), before=self._memory)
-        return is_away and since is None
+        # If a full disk has refused the note, each run would begin to wait anew.
+        return since is None and self._journal.load().manifest_missed is not None
 
     def _find_triggers(self, names: Collection[str], connect: Callable[[], ConnectionOptions]) -> Triggers:
         """Look at the host and at etcd for what has outdated the last backups in these copies."""

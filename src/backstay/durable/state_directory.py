@@ -9,9 +9,19 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from backstay.runtime.machine import SYSTEM_STATE
+
 SIGNING_KEY = "signing.key"
 KUBE_RESTORE = "kube-restore"
 _ALERT_PREFIX = "alert-"
+
+# Whoever resumes a recovery must find these on the host, so no setting moves them.
+RECOVERY_JOURNALS = f"{SYSTEM_STATE}/recover"
+CLUSTER_JOURNALS = f"{SYSTEM_STATE}/hosts"
+REPAIR_JOURNALS = f"{SYSTEM_STATE}/repair"
+REPAIR_SNAPSHOTS = f"{SYSTEM_STATE}/snapshots"
+POD_SETTINGS = f"{SYSTEM_STATE}/pod.json"
+POD_UPLOADS = f"{SYSTEM_STATE}/uploaded"
 
 
 class StateDirectory:

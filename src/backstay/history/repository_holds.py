@@ -63,7 +63,8 @@ def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDele
         return None
     known = (find_deletion(point.cluster, held) for held in hold.points)
     deletion = next((found for found in known if found and found.is_reported), None)
-    counts, is_shared = list[int](), False
+    counts: list[int] = []
+    is_shared = False
     with suppress(errors.BackstayError):  # the warning matters more than its details
         if hold.is_for_deletion:
             is_shared = any(other.cluster != point.cluster for other in read_catalogue(repository).points)

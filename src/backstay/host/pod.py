@@ -6,12 +6,13 @@ from collections.abc import Callable
 from enum import StrEnum
 from pathlib import Path, PurePath, PurePosixPath
 
+from backstay.durable.state_directory import CLUSTER_JOURNALS, RECOVERY_JOURNALS
 from backstay.host.local import LocalHost
 
 STATE = ".backstay"
 """The directory on the volume for the journals and the locks. Everything else ends with backstay's pod."""
 
-_ON_VOLUME = (PurePosixPath("/var/lib/backstay/recover"), PurePosixPath("/var/lib/backstay/hosts"))
+_ON_VOLUME = (PurePosixPath(RECOVERY_JOURNALS), PurePosixPath(CLUSTER_JOURNALS))
 
 
 class PodRequest(StrEnum):

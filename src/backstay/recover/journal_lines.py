@@ -11,13 +11,14 @@ from typing import Any, Self
 
 from backstay import errors
 from backstay.durable import Disk, make_directories, translated, write_durable
+from backstay.durable.state_directory import RECOVERY_JOURNALS
 from backstay.errors import BackstayError
 from backstay.recover.states import TRANSITIONS, Event, State, state_of
 from backstay.runtime.clock import Clock
 
 _log = logging.getLogger(__name__)
 
-DIRECTORY = "/var/lib/backstay/recover"
+DIRECTORY = RECOVERY_JOURNALS
 NAME = "journal.jsonl"
 MODE = 0o700
 MALFORMED = (ValueError, KeyError, TypeError, IndexError, AttributeError)

@@ -15,11 +15,12 @@ from backstay import errors
 from backstay.durable import Disk, make_directories, translated
 from backstay.durable.pacing import full_speed
 from backstay.durable.room import using_reserve
+from backstay.durable.state_directory import CLUSTER_JOURNALS
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.recover.journal_lines import DIRECTORY, MODE
 
-HOSTS_DIRECTORY = "/var/lib/backstay/hosts"
+HOSTS_DIRECTORY = CLUSTER_JOURNALS
 ADMINISTRATOR = f"{HOSTS_DIRECTORY}/administrator"
 """Locked while a command for several hosts is connected. It says who runs that command, and what it is doing."""
 

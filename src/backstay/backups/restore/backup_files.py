@@ -14,6 +14,7 @@ from pathlib import Path
 
 from backstay.backups.plain.file_names import is_sidecar, record_name
 from backstay.backups.plain.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, endpoint_of, origin_of
+from backstay.durable.state_directory import REPAIR_SNAPSHOTS
 from backstay.errors import BackstayError
 from backstay.host import DiskSpace, Host
 from backstay.host.silent_mounts import Mount, is_below
@@ -21,7 +22,7 @@ from backstay.snapshot.opened import open_file
 from backstay.snapshot.opened.file_type import HEAD_BYTES, UNFINISHED, is_database, packing
 
 USUAL_DIRECTORIES = (
-    "/var/lib/backstay/snapshots",
+    REPAIR_SNAPSHOTS,
     "/backup",
     "/backups",
     "/var/backup",

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from backstay.doctor.repairs.steps import Repair, step_from_json, step_to_json
 from backstay.durable import Disk, LocalDisk
+from backstay.durable.state_directory import REPAIR_JOURNALS
 from backstay.errors import BackstayError
 from backstay.host import Host
 from backstay.recover import journal_lines
@@ -20,7 +21,7 @@ from backstay.recover.states import UNFINISHED, State
 from backstay.runtime.clock import Clock
 from backstay.text.typed_json import from_json, to_json
 
-DIRECTORY = "/var/lib/backstay/repair"
+DIRECTORY = REPAIR_JOURNALS
 FORMAT = 1
 
 

@@ -18,6 +18,7 @@ from backstay.doctor.repairs.steps import CopyFromContainer, Move, Repair, Resta
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects import disk
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
+from backstay.durable.state_directory import REPAIR_SNAPSHOTS
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, advice, suggest
 from backstay.errors.unknown import known
@@ -100,7 +101,7 @@ DAMAGE = (
 )
 
 _USUAL_DIRECTORY = "/var/lib/etcd"
-_SNAPSHOTS = "/var/lib/backstay/snapshots/"
+_SNAPSHOTS = f"{REPAIR_SNAPSHOTS}/"
 _MOUNT_PATH = re.compile(r"""mountPath["']?: *["']?([^\s"',}]+)""")
 _STOP_FIRST = "to check the files, stop etcd, then run `sudo backstay doctor` again"
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
+from backstay.durable.state_directory import POD_SETTINGS
 from backstay.etcd.connection_options import Endpoint
 from backstay.host.discovery import etcd_flags, systemd, systemd_unit
 from backstay.host.discovery.host_files import HostFiles
@@ -14,7 +15,7 @@ from backstay.host.discovery.installation import Installation, InstallationKind
 from backstay.host.discovery.pod_manifest import version_of
 from backstay.text.typed_json import from_json
 
-FILE = "/var/lib/backstay/pod.json"
+FILE = POD_SETTINGS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -28,7 +28,9 @@ def with_missing_keys(text: str, others: Iterable[str], find_unreadable: FindUnr
     while other is not None:
         keys = read_configuration(other, "")
         for group in find_unreadable(text):
-            for key in _keys_for(group, keys) if group in find_unreadable(text) else ():
+            if group not in find_unreadable(text):  # the key of an earlier group reads it too
+                continue
+            for key in _keys_for(group, keys):
                 # At the end of the list, a key only decrypts. But aescbc must not stand behind another key of its name.
                 last = with_key(text, group.resource, key, is_first=False)
                 first = with_key(text, group.resource, key, is_first=True)

@@ -16,8 +16,9 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import ROUTINE, Command, advice, fragment, quoted, suggest
 from backstay.host.discovery import EtcdHost, HostFiles
 from backstay.repository.points.companions import CompanionFile
+from backstay.runtime.machine import SYSTEM_STATE
 
-STATE = "/var/lib/backstay"
+STATE = SYSTEM_STATE
 _CHUNK_BYTES = 4 << 20
 
 

@@ -38,8 +38,9 @@ def lockout_notices(source: Reading, member: LocalMember, files: HostFiles) -> t
     return (
         f"this host has other keys than the backup ({', '.join(locked_out)}), as after a new installation. That locks out "
         f"{'; and '.join(dict.fromkeys(locked_out.values()))}",
-        f"to let them in, `{backup.command_for_companions('saved-keys')}` writes the saved keys, certificates and kubeconfigs. "
-        "After the recovery, put them in the place of the new ones, and restart the control plane and the kubelet",
+        f"to let them in, `{backup.command_for_companions('saved-keys')}`, with any --identity that you gave here, writes the "
+        "saved keys, certificates and kubeconfigs. After the recovery, put them in the place of the new ones, and restart the "
+        "control plane and the kubelet",
     )
 
 

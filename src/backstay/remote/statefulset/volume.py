@@ -11,6 +11,7 @@ from pathlib import PurePosixPath
 
 from backstay import errors
 from backstay.durable import translated
+from backstay.durable.state_directory import POD_UPLOADS
 from backstay.errors.known_values import Shell, typed_in
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation, command_lines, discover, etcd_flags
@@ -25,7 +26,7 @@ from backstay.resolve.recovery.configured_backups import find_configured_backups
 from backstay.runtime.wait import wait_until
 from backstay.text.typed_json import to_json
 
-UPLOADS = "/var/lib/backstay/uploaded"
+UPLOADS = POD_UPLOADS
 _REACH_SECONDS = 45.0
 """The DNS of a cluster may keep the old address of a pod for 30 seconds."""
 
