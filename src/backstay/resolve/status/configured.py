@@ -21,7 +21,7 @@ from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
+from backstay.backups.agent.status import RUN_KILLED, ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
 from backstay.backups.agent.troubles import host_problems
 from backstay.backups.archive.status_files import present_problems
 from backstay.backups.assessment.checks import changed_keys, lacking_files
@@ -158,6 +158,8 @@ def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
     """`copy` with the runs of this host. Failed runs are no longer a finding when somebody has made a backup after them."""
     own = (run for run in memory.runs if run.ended > run.started or not run.good)  # others' backups have no duration
     copy = replace(copy, runs=tuple(sorted(own, key=lambda run: run.started, reverse=True)))
+    if memory.problem == RUN_KILLED.code:  # that is a trouble of its own
+        return copy
     last = max((run.started for run in memory.runs), default=None)
     newest = copy.state.newest if copy.state is not None else None
     if last is None or not memory.failures or (newest is not None and newest > last):
