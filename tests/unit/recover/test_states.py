@@ -299,9 +299,10 @@ def test_a_unit_that_systemd_does_not_report_prevents_the_recovery(tmp_path: Pat
 @pytest.mark.slow
 @pytest.mark.usefixtures("answering")
 def test_a_rollback_of_an_old_recovery_needs_the_name(
-    node: ControlPlane, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    node: ControlPlane, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The plan shows the date in any case. The last write is that of the files, because etcd does not run."""
+    monkeypatch.setattr("backstay.resolve.recovery.host._OLD_STATE_SECONDS", 0)
     host = LocalHost(node.root)
     before, plan = files(node.root), plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
     recovery_on(host).begin(plan)
@@ -315,7 +316,8 @@ def test_a_rollback_of_an_old_recovery_needs_the_name(
     words, environment = ["recover", "--rollback", "--yes"], {"BACKSTAY_HOST_ROOT": str(node.root), "PATH": ""}
     assert run(words, environment) == errors.ROLLBACK_REFUSED.exit_status
     assert run([*words, "--cluster-name", node.name], environment) == 0
-    said = capsys.readouterr().err
+    report, said = capsys.readouterr()
+    assert "Starting:" in report and "Started" not in report
     assert plan.began[:10] in said and "21 days" in said
     assert files(node.root) == before
 
