@@ -28,8 +28,8 @@ MAY_LOAD = {
     "snapshot status": "",
     "snapshot restore": OWNER,
     "backup": f"{CLIENT} {REPOSITORY} .config .history .kube .policy",
-    "restore": f"{OWNER} {REPOSITORY}",
-    "restore --to": f".https {REPOSITORY}",
+    "restore": f"{OWNER} {REPOSITORY} .history",
+    "restore --to": f".https {REPOSITORY} .history",
 }
 """The packages beside the standard library; ours begin with a dot."""
 

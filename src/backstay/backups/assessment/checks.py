@@ -40,14 +40,16 @@ def assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -
 
 
 def _assess(current: Answer, store: OpenedStore, settings: BackupSettings) -> Assessed:
-    from backstay.backups.assessment.lost_files import lost_findings
     from backstay.backups.assessment.readable import Readable, check_readable
 
     companions, left_out = settings.read_companions()
     files = () if companions is None else companions.files
     lacking = [finding for finding in left_out if finding.subject not in settings.given_up]
     report = _compare_files(files, read_newest_report(settings.report_file), settings)
-    lacking += lost_findings(report, settings, told={finding.subject for finding in lacking})
+    if report.lost:
+        from backstay.backups.assessment.lost_files import lost_findings
+
+        lacking += lost_findings(report, settings, told={finding.subject for finding in lacking})
     readable, complete = Readable(Answer.UNKNOWN), Answer.UNKNOWN
     if current is not Answer.UNKNOWN or files:  # of a file alone, nobody knows where its keys are
         readable = check_readable(store, files, settings)
@@ -103,12 +105,14 @@ def _compare_files(
     files: Sequence[CompanionFile], previous: AssessmentReport | None, settings: BackupSettings
 ) -> AssessmentReport:
     """What the report of a backup with `files` says about them."""
+    if not settings.companions:
+        return AssessmentReport(findings=(), secrets=0, key_files={})
     from backstay.backups.assessment.lost_files import find_lost
     from backstay.backups.companions.usable import usable_files
 
     expected = usable_files(files)
     lost = {}
-    if previous is not None and settings.companions:
+    if previous is not None:
         lost = find_lost(previous, expected, settings, SystemClock().now())
         expected |= {path: previous.expected[path] for path in lost}
     return AssessmentReport(findings=(), secrets=0, key_files=_hashes(files, _KEYS), expected=expected, lost=lost)
