@@ -30,7 +30,7 @@ identity = "{root}/far.key"
 endpoints = ["{endpoint}"]
 tier = "production"
 repositories = ["near", "far"]
-companions = ["{root}/pki"]
+companions = ["/pki"]
 """
 OTHER_CLUSTER = '[clusters.billing]\nendpoints = ["http://127.0.0.1:1"]\ntier = "production"\nrepositories = ["far"]\n'
 
@@ -58,7 +58,9 @@ class Host:
         )
 
     def run(self, *words: str) -> int:
-        status = run(words, {"HOME": str(self.root), "TMPDIR": str(self.root), "BACKSTAY_HOST_ROOT": "/", "PATH": ""})
+        status = run(
+            words, {"HOME": str(self.root), "TMPDIR": str(self.root), "BACKSTAY_HOST_ROOT": str(self.root), "PATH": ""}
+        )
         self.out, self.err = self._capsys.readouterr()
         return status
 

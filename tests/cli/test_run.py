@@ -301,17 +301,18 @@ def test_verify_without_an_identity_checks_less_and_records_no_failure(host: Hos
     assert host.say("status", "near", status=4)
 
 
-def test_companions_of_the_configuration_are_stored_and_their_absence_is_a_warning(host: Host) -> None:
+def test_companions_of_the_configuration_are_stored_and_their_absence_is_a_warning(host: Host, sandbox: Path) -> None:
+    (sandbox / "kit.near").write_text("a companion")
     config = host.root / "backstay.toml"
     config.write_text(
-        config.read_text().replace('site = "fra"\nrepo', f'site = "fra"\ncompanions = ["{host.root}/kit.near"]\nrepo')
+        config.read_text().replace('site = "fra"\nrepo', 'site = "fra"\ncompanions = ["/kit.near"]\nrepo')
     )
     said = host.once()
     assert (said["exit_status"], by_name(said)["near"]["findings"]) == (0, [])
     kinds = {run["class"] for run in json.loads(host.say("show", "near", "-o", "json"))["runs"]}
     assert "companions" in kinds
     host.forget_when()
-    (host.root / "kit.near").unlink()
+    (sandbox / "kit.near").unlink()
     again = host.once("--scale", "100000", status=3)
     assert by_name(again)["near"]["point"]
     assert by_name(again)["near"]["findings"][0]["code"] == "companion-left-out"

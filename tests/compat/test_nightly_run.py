@@ -16,6 +16,7 @@ from backstay.backups.agent.repository_destination import OpenRepositoryCopy
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
+from backstay.runtime import machine
 from backstay.testing import Etcd
 from tests.support.harness.peers import Peer
 
@@ -57,10 +58,10 @@ def host(
     with Client(ConnectionOptions.of([etcd.endpoint])) as client:
         for number in range(16):
             client.kv.put(b"/large/%d" % (number % 12), os.urandom(500_000))
-    (tmp_path / "ca.key").write_text("a companion")
+    (machine.root() / "ca.key").write_text("a companion")
     host.say("config", "init", "--to", "near", "--to", "far", "--schedule", "02:00")
     settings = tmp_path / "backstay.toml"
-    with_companion = f'[clusters.etcd]\ncompanions = ["{tmp_path}/ca.key"]'
+    with_companion = '[clusters.etcd]\ncompanions = ["/ca.key"]'
     settings.write_text(settings.read_text().replace("[clusters.etcd]", with_companion))
     return host
 

@@ -18,6 +18,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.losses import Losses, ManifestRange
 from backstay.repository.notes.write_offs import put_write_off
 from backstay.repository.points.damage import lost_points
+from backstay.runtime import machine
 from tests.support.backups.followed_cluster import BatchWriter, state_of
 from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import Cluster
@@ -41,9 +42,9 @@ class Site(RepositoryCli):
     def fill(self) -> None:
         self.found()
         self.cluster = Cluster()
-        (self.directory / "ca.crt").write_text("a certificate")
+        (machine.root() / "ca.crt").write_text("a certificate")
         self.json("admit", self.place, "--root-key", self.kit, "--state-dir", self.directory / "other", "--writer", "b")
-        self.ids = [self.back_up_more("--with-companions", self.directory / "ca.crt")["id"] for _ in range(3)]
+        self.ids = [self.back_up_more("--with-companions", "/ca.crt")["id"] for _ in range(3)]
         self.json("hold", "add", self.place, "--at", self.ids[0], "--reason", "audit")
         self.json("tag", self.place, self.ids[0], "first")
         self.json("verify", self.place, "--all", "-i", self.key)

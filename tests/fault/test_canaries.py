@@ -19,6 +19,7 @@ from pathlib import Path
 
 import pytest
 
+from backstay.runtime import machine
 from tests.support.backups.sample_repository import Cluster, small_history
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.faults.faulty_proxy import STALL, FaultyProxy
@@ -97,8 +98,8 @@ class Watched(RepositoryCli):
 @pytest.fixture
 def watched(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Watched]:
     cli = Watched(tmp_path, capsys)
-    (cli.source / "pki").mkdir()
-    (cli.source / "pki" / "ca.key").write_bytes(FILE * 20)
+    (machine.root() / "pki").mkdir(exist_ok=True)
+    (machine.root() / "pki" / "ca.key").write_bytes(FILE * 20)
     with VaultStandIn() as vault:
         recipient = ("--recipient", f"vault={vault.public}", "--new-identity", cli.key, "--recovery-kit", cli.kit)
         environment = {**vault.environment(vault.AGENT), "BACKSTAY_PASSPHRASE": PASSPHRASE}
@@ -109,7 +110,7 @@ def watched(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Watc
 
 def back_up(cli: Watched, cluster: Cluster, *options: object) -> int:
     path = cluster.file(cli.source / f"{cluster.revision}.db")
-    companions = ("--with-companions", cli.source / "pki")
+    companions = ("--with-companions", "/pki")
     return cli.run("backup", cli.place, "--from", path, *companions, *options, **cli.vault)  # type: ignore[attr-defined]
 
 

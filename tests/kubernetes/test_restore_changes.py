@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import shlex
+import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,6 +16,7 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.cli.context import Call
+from backstay.runtime import machine
 from tests.support.harness import peers
 from tests.support.harness.peers import Tool
 from tests.support.hosts.kubelet import PKI
@@ -76,7 +78,8 @@ class Team:
         return "edited" in self.read(name)["metadata"].get("labels", {})
 
     def back_up(self, *, has_key: bool = True) -> None:
-        keys = ["--with-companions", self.kubeconfig.with_name("encryption.json")] if has_key else []
+        shutil.copy(self.kubeconfig.with_name("encryption.json"), machine.root())
+        keys = ["--with-companions", "/encryption.json"] if has_key else []
         status = self._run("backup", self._directory / "near", *keys, *self._connection)
         assert status == (0 if has_key else 3), self.said
 
