@@ -28,7 +28,17 @@ from backstay.telemetry import Reporter
 _RETRY_SECONDS = 60.0
 _REPORT_SECONDS = 10.0
 _ALERT_SECONDS = 10.0
-"""A problem causes an alert when it has lasted this long. An election of a leader is shorter."""
+"""A problem causes an alert when it has lasted this long."""
+_RESTART_SECONDS = 90.0
+"""The same while etcd does not answer: its manifest is away for 20 seconds, the kubelet looks every 20, and etcd must start."""
+_OF_RESTART = (
+    errors.EndpointUnreachable,
+    errors.NoHealthyEndpoint,
+    errors.ClusterUnavailable,
+    errors.DeadlineExceeded,
+    errors.StreamBroken,
+    errors.MemberLags,
+)
 
 
 class Archives(Closing):
@@ -89,7 +99,7 @@ class Archives(Closing):
             is_over = self._is_over.wait(1 / self._scale)
             now = self._clock.monotonic()
             for cluster, own in list(self._reports.items()):
-                trouble = _trouble_of(own, now - _ALERT_SECONDS / self._scale)
+                trouble = _trouble_of(own, now, self._scale)
                 codes, at = told.get(cluster, (None, now))
                 if trouble is not None and (trouble.codes != codes or now - at >= _RETRY_SECONDS):
                     told[cluster] = (trouble.codes, now)
@@ -122,9 +132,9 @@ class Archives(Closing):
                 self._is_over.wait(_RETRY_SECONDS / self._scale)
 
 
-def _trouble_of(archives: Sequence[_Reports], before: float) -> Trouble | None:
-    """The problems that began `before` that time. None if there are none, but not every archive is known to work."""
-    failing = [reports for reports in archives if reports.failing_since <= before]
+def _trouble_of(archives: Sequence[_Reports], now: float, scale: float) -> Trouble | None:
+    """The problems that have lasted long enough. None if there are none, but not every archive is known to work."""
+    failing = [reports for reports in archives if (now - reports.failing_since) * scale >= reports.patience]
     found = [
         Problem(
             copy=reports.copy,
@@ -162,6 +172,11 @@ class _Reports:
         """When the present problems began, by the monotonic clock."""
         self.is_working = False
         """Whether the archive has no problem, and has stored a batch."""
+
+    @property
+    def patience(self) -> float:
+        """For how many seconds the present problem causes no alert."""
+        return _RESTART_SECONDS if isinstance(self.problem, _OF_RESTART) else _ALERT_SECONDS
 
     def first_backup(self, point: str) -> None:
         """Report the backup with which the archive begins."""

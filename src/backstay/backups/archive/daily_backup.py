@@ -14,9 +14,6 @@ from backstay.backups.archive.intervals import Intervals
 from backstay.runtime.closeable import Closing
 from backstay.runtime.workers import unexpected
 
-_LONGEST_PAUSE = 16
-"""If backups do not help, the pause between them doubles, up to this multiple of `Intervals.between_backups`."""
-
 
 class DailyBackups(Closing):
     """Calls `make_backup` whenever `is_due`. Use it as a context manager."""
@@ -37,12 +34,14 @@ class DailyBackups(Closing):
         self._thread.join()
 
     def _run(self) -> None:
-        pauses = 0
-        while not self._is_over.wait(self._intervals.poll + pauses * self._intervals.between_backups):
+        attempts = 0
+        while not self._is_over.wait(self._intervals.poll + (self._intervals.pause_after(attempts) if attempts else 0)):
             if not self._is_due():
-                self.problem, pauses = None, 0
+                self.problem = None
+                attempts = 0
                 continue
-            self.is_working, pauses = True, min(2 * pauses or 1, _LONGEST_PAUSE)
+            self.is_working = True
+            attempts += 1
             try:
                 self._make_backup()
                 self.problem = None

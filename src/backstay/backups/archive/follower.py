@@ -31,6 +31,13 @@ __all__ = ["Follower", "FollowerStatus", "Intervals", "State"]
 
 _MOST_WRONG = 3
 """After this many wrong answers in a row, a new backup is made."""
+_WITHOUT_SNAPSHOT = (
+    errors.EndpointUnreachable,
+    errors.NoHealthyEndpoint,
+    errors.StorageUnreachable,
+    errors.StorageAbsent,
+)
+"""A backup that fails like this has put no load on etcd, so the pause after it does not grow."""
 
 
 class State(Enum):
@@ -91,7 +98,9 @@ class Follower:
         self._state = State.STARTING
         self._problem: errors.BackstayError | None = None
         self._cut_at = clock.monotonic()
-        self._backed_up_at = float("-inf")
+        self._next_backup_at = float("-inf")
+        self._wasted_backups = 0
+        self._backup_failure = ""
         self._wrong = self._stored = 0
         self._until: datetime | None = None
 
@@ -181,14 +190,21 @@ class Follower:
     def _back_up(self, reason: str, *, is_other: bool = False) -> None:
         self._state = State.BACKING_UP
         now = self._clock.monotonic()
-        if now - self._backed_up_at < self._intervals.between_backups:
+        if now < self._next_backup_at:
             raise errors.ARCHIVE_STOPPED.error(
                 "the archive of changes has stopped; it continues after the next backup, which backstay makes automatically",
-                why=reason,
+                why=self._backup_failure or reason,
             )
-        self._backed_up_at = now
+        self._next_backup_at = now + self._intervals.between_backups
         self._members.watch_from_now()
-        self._make_backup(reason if is_other else "")
+        try:
+            self._make_backup(reason if is_other else "")
+        except errors.BackstayError as problem:
+            self._backup_failure = f"the last attempt has failed: {problem}"
+            if not isinstance(problem, _WITHOUT_SNAPSHOT):
+                self._wasted_backups += 1
+                self._next_backup_at = self._clock.monotonic() + self._intervals.pause_after(self._wasted_backups)
+            raise
 
     def _follow(self, tail: Tail) -> None:
         """Read the changes of a second, and write a batch if it is time for that."""
@@ -207,6 +223,8 @@ class Follower:
         self._tail = tail = self._cutter.rebased(tail)
         self._cut_if_due(tail)
         self._problem = None  # only now, because a step that leads to the same problem again may succeed too
+        self._wasted_backups = 0
+        self._backup_failure = ""
         if changes.records:
             self._wrong = 0
 

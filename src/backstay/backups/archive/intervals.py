@@ -24,6 +24,10 @@ class Intervals:
     batch_bytes: int = 4 << 20
     """A batch of this size is written at once."""
 
+    def pause_after(self, attempts: int) -> float:
+        """The time until the next backup, after one or more that have not helped. It doubles, up to 16 times the first."""
+        return self.between_backups * 2.0 ** min(attempts - 1, 4)
+
     def faster(self, times: float) -> Intervals:
         """These intervals, divided by `times`."""
         return Intervals(
