@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 from backstay import errors
 from backstay.backups.agent.journal import RunJournal
+from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.config.parser import load
 from backstay.daemon.archive_threads import Archives
 from backstay.daemon.options import RunOptions, RunResult
@@ -20,12 +21,18 @@ from backstay.runtime.workers import unexpected
 from backstay.telemetry import Reporter
 
 _LOOK_SECONDS = 60.0
+_LONGEST_PAUSE_SECONDS = 3600.0
+"""As between two starts of a maintainer's timer."""
 
 
 def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Reporter, clock: Clock) -> None:
     """Make a run every minute. Shows the first, and those with work. Raises `RUN_AT_WORK`, and the errors of the first run."""
 
+    pause = _LOOK_SECONDS
+
     def show_work(result: RunResult) -> None:
+        nonlocal pause
+        pause = _pause_after(result, pause)
         if result.has_worked:
             show(result)
 
@@ -34,17 +41,25 @@ def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Repo
             run = load_run(options, reporter)
             run_once(run, show, archives)
             while True:
-                clock.sleep(max(1, _LOOK_SECONDS - run.watch_seconds) / options.scale)
+                clock.sleep(max(1, pause - run.watch_seconds) / options.scale)
                 try:
                     run = load_run(options, reporter)
                     run_once(run, show_work, archives)
                 except Exception as defect:  # any error: the command must survive one failed check
+                    pause = _LOOK_SECONDS
                     problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                     reporter.warn(
                         f"this run failed, and backstay tries again in a minute: {problem}", code=problem.kind.code
                     )
     except Terminated:  # the usual end of a service, and not an error
         reporter.note("stopped by SIGTERM")
+
+
+def _pause_after(result: RunResult, last_pause: float) -> float:
+    """A maintainer repeats a failed drill in each run, so it waits longer each time. An agent's runs keep their own pauses."""
+    if isinstance(result.report, MaintenanceReport) and result.report.exit_status is not errors.ExitStatus.OK:
+        return min(2 * last_pause, _LONGEST_PAUSE_SECONDS)
+    return _LOOK_SECONDS
 
 
 @contextmanager

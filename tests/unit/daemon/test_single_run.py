@@ -13,7 +13,7 @@ from unittest import mock
 import pytest
 
 from backstay import errors
-from backstay.backups.agent.alerts import BACKUPS, CHECKS, ETCD, Topic, open_problems
+from backstay.backups.agent.alerts import BACKUPS, CHECKS, ETCD, MAINTENANCE, Topic, open_problems
 from backstay.backups.agent.journal import RunJournal
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.cli.app import run
@@ -235,3 +235,31 @@ def test_killed_runs_wait_longer_each_time_but_a_new_request_does_not(host: Host
     assert list(filter(is_tried, range(10))) == [0, 1, 2, 4, 8]
     host.journal.request()
     assert is_tried(10)
+
+
+def test_a_maintainer_without_room_for_its_drill_warns_and_does_the_rest(
+    host: Host, capsys: pytest.CaptureFixture[str]
+) -> None:
+    host.run()
+    capsys.readouterr()
+    host.replace("backups.agent.maintainer.wants_rebuild", lambda *_: True)
+    host.replace("daemon.base_run._drill_with", lambda *_: mock.Mock(side_effect=errors.TARGET_FULL.error("no room")))
+    assert host.run("--identity", host.root / "key") == errors.ExitStatus.WARNINGS
+    assert "0 deleted, 0 B freed\n    no drill: no room" in capsys.readouterr().out
+    assert host.problems(MAINTENANCE) == ["target-full"]
+
+
+def test_a_maintainer_that_stays_waits_longer_after_each_failure(host: Host) -> None:
+    pauses = []
+
+    def sleep(_: object, seconds: float) -> None:
+        pauses.append(seconds)
+        if len(pauses) == 3:
+            host.edit('["missing"]', '["near"]')
+        if len(pauses) == 4:
+            raise Terminated
+
+    host.edit('["near"]', '["missing"]')
+    host.replace("runtime.clock.SystemClock.sleep", sleep)
+    host.type("run", "--identity", host.root / "key")
+    assert pauses == [60, 120, 240, 60]

@@ -41,7 +41,7 @@ class MaintainedCopy(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class MaintenanceOutcome:
-    """The result or the error of one copy."""
+    """The result or the error of one copy. It has both if only the drill had no room."""
 
     name: str
     result: MaintenanceResult | None = None
@@ -70,7 +70,7 @@ class MaintenanceReport:
         for status in _SEVERE:
             if status in statuses:
                 return status
-        if failures and len(failures) == len(self.outcomes):
+        if failures and all(outcome.result is None for outcome in self.outcomes):
             return failures[0].kind.exit_status
         return ExitStatus.WARNINGS if statuses or severity is Severity.WARNING else ExitStatus.OK
 
@@ -85,18 +85,14 @@ def maintain(
     for copy in copies:
         try:
             with copy.open_for_maintenance() as opened:
-                rebuild = wants_rebuild(promised, memory.of(copy.name), now)
-                result = opened.maintain(now, rebuild=rebuild, within=promised.verified_within)
-                check = with_vanished_finding(result.check, memory.of(copy.name).points)
-                findings = tuple(dict.fromkeys((*result.findings, *check.findings)))
-                result = replace(result, check=check, findings=findings)
+                outcome = _maintain_copy(copy.name, opened, promised, memory.of(copy.name), now)
         except Exception as defect:
             _log.info("the maintenance of %s failed: %s", copy.name, describe_failure(defect))
             problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
-            outcomes.append(MaintenanceOutcome(copy.name, failure=problem))
-            continue
-        outcomes.append(MaintenanceOutcome(copy.name, result))
-        memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), result))
+            outcome = MaintenanceOutcome(copy.name, failure=problem)
+        outcomes.append(outcome)
+        if outcome.result is not None:
+            memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), outcome.result))
     if all(outcome.failure is None for outcome in outcomes):
         memory = replace(memory, maintained=now)
     return MaintenanceReport(
@@ -106,6 +102,24 @@ def maintain(
         outcomes=tuple(outcomes),
         memory=memory,
     )
+
+
+def _maintain_copy(
+    name: str, opened: OpenMaintainableCopy, promised: Promised, memory: CopyMemory, now: datetime
+) -> MaintenanceOutcome:
+    """A drill without room must not stop the rest: the deletion of expired backups may be what makes room."""
+    rebuild = wants_rebuild(promised, memory, now)
+    no_room = None
+    try:
+        result = opened.maintain(now, rebuild=rebuild, within=promised.verified_within)
+    except errors.TargetFull as problem:
+        if not rebuild:
+            raise
+        no_room = problem
+        result = opened.maintain(now, rebuild=False, within=promised.verified_within)
+    check = with_vanished_finding(result.check, memory.points)
+    findings = tuple(dict.fromkeys((*result.findings, *check.findings)))
+    return MaintenanceOutcome(name, replace(result, check=check, findings=findings), no_room)
 
 
 def wants_rebuild(promised: Promised, memory: CopyMemory, now: datetime) -> bool:

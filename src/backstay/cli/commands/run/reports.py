@@ -283,6 +283,8 @@ def maintenance_text(report: MaintenanceReport) -> str:
         rebuilt = f", drill of the newest in {check.rebuilt_seconds:.1f} s" if check.rebuilt_seconds is not None else ""
         swept = f"{outcome.result.swept} deleted, {size_text(outcome.result.freed_bytes)} freed"
         lines.append(f"  {outcome.name}: {check.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
+        if outcome.failure is not None:
+            lines.append(f"    no drill: {outcome.failure}; {outcome.failure.next_step}")
         lines += [f"    {found}" for found in outcome.result.findings if found.severity > Severity.NOTE]
     return "\n".join(lines)
 
