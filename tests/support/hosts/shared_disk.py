@@ -133,4 +133,4 @@ class SharedDisk:
 
     def _free_reserve(self) -> int:
         figures = os.statvfs(self.disk)
-        return min(figures.f_bavail, figures.f_blocks // 5) * figures.f_frsize
+        return min(min(figures.f_bavail, figures.f_blocks // 5) * figures.f_frsize, 256 * MIB)
