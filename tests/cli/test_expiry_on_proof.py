@@ -5,10 +5,11 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -272,6 +273,20 @@ def test_the_last_backup_before_a_loss_is_held_although_the_host_could_not_remem
     assert holds(cli) == [[remembered, good]]
 
 
+def without_room() -> AbstractContextManager[object]:
+    return mock.patch.object(LastBackups, "begin", side_effect=errors.TARGET_FULL.error("the rest is etcd's"))
+
+
+def test_a_loss_of_keys_that_no_fingerprint_has_is_noticed(cli: RepositoryCli) -> None:
+    back_up(cli, filled(2))
+    cluster = filled(30)
+    with without_room():
+        good = back_up(cli, cluster, status=3)
+    cluster.delete(*(b"/shop/%d" % number for number in range(2, 30)))
+    back_up(cli, cluster, status=3)
+    assert holds(cli) == [[good]]
+
+
 def test_an_upgrade_leaves_no_backup_of_the_earlier_release_behind() -> None:
     comparisons = (None, None, None, Comparison(Outcome.CONTINUES, "a-3", "0c5be1", 1))
     backups = [
@@ -453,6 +468,20 @@ def test_recoveries_end_the_hold_of_a_plain_file_unless_they_run_on_a_spare(
         assert (f"{good}.hold" in files.names()) == is_on_spare
 
 
+def test_the_plain_file_before_a_loss_of_keys_that_no_fingerprint_has_is_held(cli: RepositoryCli, etcd: Etcd) -> None:
+    files = Files(cli, etcd)
+    files.rotate()
+    keys = [b"/new/%d" % number for number in range(5)]
+    with etcd.client() as client, without_room():
+        for key in keys:
+            client.kv.put(key, b"value")
+        good = files.rotate()
+        for key in keys:
+            client.kv.delete_range(key)
+    files.rotate(status=3)
+    assert {good, f"{good}.hold"} <= files.names()
+
+
 def test_the_plain_file_before_a_fall_is_held_by_a_host_that_keeps_no_memory(cli: RepositoryCli, etcd: Etcd) -> None:
     files = Files(cli, etcd)
     for _ in range(2):
@@ -496,7 +525,9 @@ def test_plain_files_expire_on_disks_that_take_turns_except_the_last_one_before_
         aside.rename(other)
         return files.rotate(status)
 
-    *_, good = (on_next_disk() for _ in range(3))
+    on_next_disk()
+    on_next_disk(status=3)  # a new disk looks like a mount point without its disk
+    good = on_next_disk()
     assert files.names() == {good}
     with etcd.client() as client:
         client.kv.delete_range(b"/shop")

@@ -21,7 +21,7 @@ from typing import Any, BinaryIO, NamedTuple
 from backstay import errors
 from backstay.durable import Disk, durable_file, make_directories, translated
 from backstay.durable.state_directory import StateDirectory
-from backstay.formats.comparison import Comparison, Outcome, series_of
+from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome, series_of
 from backstay.formats.deletion import Deletion
 from backstay.formats.membership import Member
 from backstay.history.deletion_files import DeletionFiles
@@ -120,6 +120,8 @@ class Memory(NamedTuple):
     remembered: Sequence[LastBackup] = ()
     later: StoredBackup | None = None
     interrupted: LastBackup | None = None
+    is_outdated: bool = False
+    """Whether a newer backup was made without a fingerprint, as on a filling disk. Only its number of keys is known."""
 
     @property
     def forgotten(self) -> StoredBackup | None:
@@ -195,7 +197,8 @@ class LastBackups:
         own = list(find_own(known)) if known else []
         # Another process of this host may have made one of these meanwhile. It is pending first, and then remembered.
         pending = self._pending()
-        return check_memory(self.read(), pending, own)
+        is_outdated = any(backup.comparison == NOT_COMPARED for backup in own)
+        return check_memory(self.read(), pending, own)._replace(is_outdated=is_outdated)
 
     def counts_elsewhere(self, state: Fingerprint, since: datetime) -> Iterator[KeyCount]:
         """The counts of the backups that this host has made in other destinations after `since`, if `state` continues them."""

@@ -184,7 +184,8 @@ class Comparer:
             )
             self.findings.append(HISTORY_BREAK.at(continuity.previous, evidence))
             return False
-        if not continuity.previous:
+        is_unchecked = compared.memory.is_outdated and continuity.broken is None and not continuity.is_overtaken
+        if not continuity.previous or is_unchecked:
             self._compare_counts(new)
         if not continuity.is_overtaken:
             with suppress(errors.BackstayError):  # the hold stays, and the next backup tries again

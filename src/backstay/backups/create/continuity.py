@@ -168,7 +168,10 @@ def read_memory(repository: Repository, state: WriterState, cluster: str) -> Mem
 
 
 def _own_backups_since(repository: Repository, last: LastBackup, state: WriterState) -> Iterator[StoredBackup]:
-    """The newest backup of the series of `last` in each lineage that has grown since. Reads no older manifest."""
+    """The newest backup of the series of `last` in each lineage that has grown since, and later own ones without a series.
+
+    Reads no older manifest.
+    """
     if not state.has_signing_key():
         return
     own = (state.signing_key().public, last.next_series)
@@ -186,6 +189,8 @@ def _own_backups_since(repository: Repository, last: LastBackup, state: WriterSt
                 manifest = read_manifest(repository, lineage, sequence, None)
                 if manifest.cluster != last.cluster:
                     break
+                if (manifest.writer, manifest.comparison) == (own[0], NOT_COMPARED):
+                    yield stored_backup(manifest)
                 if (comparison := manifest.comparison) and (manifest.writer, comparison.series) == own:
                     yield stored_backup(manifest)
                     break

@@ -122,12 +122,13 @@ def store_compared(
     try:
         memory = Memory() if host is None else _finish_interrupted(host, destination)
         previous, broken, held = _hold_before_break(destination, parcel, saved, memory, host)
+        is_break = bool(previous and broken)
+        if broken is None and memory.is_outdated:
+            broken, held = _hold_before_unremembered_fall(destination, parcel, saved, previous)
     except errors.BackstayError as problem:
         failure = problem
     if host is not None and failure is None:
-        found = memory.comparison(
-            previous, is_break=bool(previous and broken), seed=f"{saved.state_directory} {record}"
-        )
+        found = memory.comparison(previous, is_break=is_break, seed=f"{saved.state_directory} {record}")
         new = replace(new, series=found.series, number=found.number)
         with _only_logged():
             host.begin(new)
@@ -195,13 +196,13 @@ def _finish_interrupted(host: LastBackups, destination: Destination) -> Memory:
 
 
 def _own_files_since(destination: Destination, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-    """The files of the series of the `known` backups. No older record is read."""
+    """The files of the series of the `known` backups, and those without a series. No older record is read."""
     first = min(backup.name for backup in known)
     for blob in reversed(destination.store.list(PREFIX)):
         parsed = parse_name(blob.name)
         if parsed is not None and not parsed.is_record and blob.name >= first:
             comparison = comparison_at(destination, blob.name).comparison
-            if comparison is not None and comparison.series == known[0].next_series:
+            if comparison is not None and comparison.series in (known[0].next_series, ""):
                 yield StoredBackup(blob.name, "", "", parsed.saved, comparison)
 
 
@@ -231,11 +232,8 @@ def _hold_before_break(
     elif last is None and earlier and state.revision < earlier[-1].revision:
         # Without a fingerprint, only a lower revision proves a break.
         broken = find_break(state, Fingerprint(revision=earlier[-1].revision), digest_of(earlier[-1]), limit)
-    elif last is None and earlier and not is_accepted(state, digest_of(earlier[-1]), limit):
-        # A file that was made without a memory expires without a proof, so nothing else would keep it.
-        recorded = comparison_at(destination, earlier[-1].file)
-        if recorded.comparison is not None and recorded.comparison.outcome is Outcome.NOT_COMPARED:
-            broken = find_fall(state, recorded.keys, limit)
+    elif last is None and earlier:
+        broken = _unremembered_fall(destination, earlier[-1], saved)
     _release_accepted(destination, earlier, saved, previous, memory.remembered)
     if broken is None or (memory.forgotten is not None and _has_witness(destination, parcel.cluster, previous, saved)):
         return previous, broken, ()
@@ -251,6 +249,27 @@ def _hold_before_break(
     for name in held:
         _put_hold(destination, name, broken)
     return previous, broken, held
+
+
+def _unremembered_fall(destination: Destination, record: BackupRecord, saved: SavedState) -> Break | None:
+    """The loss of keys since a file that was made without a memory. It expires without a proof, so nothing else would keep it."""
+    if is_accepted(saved.fingerprint, digest_of(record), saved.max_key_loss):
+        return None
+    recorded = comparison_at(destination, record.file)
+    if recorded.comparison is None or recorded.comparison.outcome is not Outcome.NOT_COMPARED:
+        return None
+    return find_fall(saved.fingerprint, recorded.keys, saved.max_key_loss)
+
+
+def _hold_before_unremembered_fall(
+    destination: Destination, parcel: Parcel, saved: SavedState, compared: str
+) -> tuple[Break | None, tuple[str, ...]]:
+    """Hold the last file if keys are gone that the older, `compared` one never had. Returns the break, and what is held."""
+    for last in _earlier_records(destination, parcel)[-1:]:
+        if last.file != compared and (broken := _unremembered_fall(destination, last, saved)):
+            _put_hold(destination, last.file, broken)
+            return broken, (last.file,)
+    return None, ()
 
 
 def stored_counts(destination: Destination, cluster: Origin, since: datetime) -> Iterator[KeyCount]:
