@@ -129,7 +129,7 @@ def log_of(place: str, lines: Iterable[str], killed: int = 0) -> Log:
 
 def api_server(url: str = URL, ready: int | None = 200, **paths: Path) -> ApiServerFacts:
     """An API server that runs, and looks for etcd at `url`."""
-    manifest = Path("/etc/kubernetes/manifests/kube-apiserver.yaml")
+    manifest = Path("/nonexistent/kube-apiserver.yaml")  # the advice reads it
     named = {name.replace("_", "-"): path for name, path in paths.items()}
     return ApiServerFacts(
         manifest, Installation(InstallationKind.EXTERNAL, "", manifest, (url,), Credentials(), paths=named), True, ready
