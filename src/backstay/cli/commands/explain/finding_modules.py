@@ -43,11 +43,13 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.doctor.signatures",
     "backstay.backups.agent.destination",
     "backstay.backups.agent.plain_destination",
+    "backstay.backups.plain.vanished_backups",
     "backstay.backups.agent.status",
     "backstay.backups.assessment.findings",
     "backstay.snapshot.stale_snapshot",
     "backstay.backups.retention.object_lock",
     "backstay.history.findings",
+    "backstay.history.holds",
     "backstay.backups.retention.sweep",
     "backstay.backups.retention.merge",
     "backstay.backups.retention.merge_proof",
@@ -67,7 +69,6 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.kube.audit.broken_references",
     "backstay.kube.audit.api_versions",
     "backstay.repository.points.name_conflicts",
-    "backstay.repository.retention.break_holds",
 )
 
 
