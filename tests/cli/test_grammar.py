@@ -180,8 +180,9 @@ def test_help_never_runs_the_command(capsys: pytest.CaptureFixture[str]) -> None
     ],
 )
 def test_an_overridden_option_gets_a_warning_without_its_values(
-    line: str, warning: str, capsys: pytest.CaptureFixture[str]
+    line: str, warning: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("backstay.runtime.native.slowness_note", str)  # `version` adds it without cargo
     assert run(line.split(), {}) == 0
     assert capsys.readouterr().err == warning
 

@@ -154,7 +154,8 @@ def test_a_file_that_is_rewritten_keeps_its_mode_and_owner(tmp_path: Path, monke
     path, owners = tmp_path / "new" / "f", list[tuple[int, int]]()
     rewrite(LocalDisk(), path, b"1")
     assert stat.S_IMODE(path.stat().st_mode) == 0o644
-    path.chmod(0o4755)
+    mode = 0o4755 if os.geteuid() == 0 else 0o755  # a write by anybody else clears the setuid bit
+    path.chmod(mode)
     stat_of, fields = Path.stat, list(path.stat())
     fields[4:6] = 11, 12
     monkeypatch.setattr(
@@ -164,7 +165,7 @@ def test_a_file_that_is_rewritten_keeps_its_mode_and_owner(tmp_path: Path, monke
     rewrite(LocalDisk(), path, b"2")
     assert owners == [(11, 12)]
     monkeypatch.undo()
-    assert (path.read_bytes(), stat.S_IMODE(path.stat().st_mode)) == (b"2", 0o4755)
+    assert (path.read_bytes(), stat.S_IMODE(path.stat().st_mode)) == (b"2", mode)
 
 
 @pytest.mark.parametrize("length", [233, 234, 255])

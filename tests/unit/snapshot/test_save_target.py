@@ -50,9 +50,10 @@ def test_a_directory_without_permission_is_refused(tmp_path: Path, monkeypatch: 
     refused(tmp_path / "saved.db", 0, errors.TARGET_UNWRITABLE)
 
 
-def test_a_file_system_that_does_not_count_is_not_called_full(tmp_path: Path) -> None:
+def test_a_file_system_that_does_not_count_is_not_called_full(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Some file systems report 0 free blocks of 0."""
-    assert check_target(tmp_path / "saved.db", 1 << 40, free_bytes=lambda _: None).free_bytes is None
+    monkeypatch.setattr(os, "statvfs", lambda _: os.statvfs_result((4096, 4096, 0, 0, 0, 0, 0, 0, 0, 255)))
+    assert check_target(tmp_path / "saved.db", 1 << 40).free_bytes is None
 
 
 def test_too_little_room_says_how_much_is_needed_and_how_much_is_free(tmp_path: Path) -> None:

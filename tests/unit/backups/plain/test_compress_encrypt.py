@@ -17,7 +17,7 @@ from backstay.backups.plain.compress_encrypt import Sealing, digest_of, seal
 from backstay.backups.plain.metadata_file import BackupRecord, decode_record, encode_record
 from backstay.backups.plain.origin import Origin
 from backstay.crypto.recipients import AgeRecipients, read_recipients
-from backstay.durable import LocalDisk
+from backstay.durable.nameless_file import NamelessFile
 from backstay.telemetry import SilentProgress
 from backstay.text.values import hex_id
 from tests.support.backups.snapshot_saves import content_of, save_content
@@ -32,14 +32,15 @@ else:
 @pytest.mark.parametrize("encrypt", [False, True])
 def test_an_encrypted_backup_round_trips(tmp_path: Path, compress: bool, encrypt: bool) -> None:
     content = random.Random(1).randbytes(100_000) + bytes(3_000_000)
-    source, target = tmp_path / "plain", tmp_path / "sealed"
+    source = tmp_path / "plain"
     source.write_bytes(content)
     identity = pyrage.x25519.Identity.generate()
     recipients = read_recipients([str(identity.to_public())], {}) if encrypt else None
-    seal(source, target, Sealing(compress, recipients), LocalDisk(), SilentProgress())
-    sealed = target.read_bytes()
-    assert digest_of(target) == (len(sealed), hashlib.sha256(sealed).hexdigest())
-    assert target.stat().st_mode & 0o777 == 0o600
+    with NamelessFile(tmp_path) as target:
+        seal(source, target, Sealing(compress, recipients), SilentProgress())
+        sealed = target.path.read_bytes()
+        assert digest_of(target.path) == (len(sealed), hashlib.sha256(sealed).hexdigest())
+        assert list(tmp_path.iterdir()) == [source]
     opened = pyrage.decrypt(sealed, [identity]) if encrypt else sealed
     assert (zstd.decompress(opened) if compress else opened) == content
 
