@@ -16,7 +16,6 @@ from backstay.doctor.facts import Part, RestoreSource
 from backstay.doctor.probes import store
 from backstay.errors.findings import Severity
 from backstay.formats.raft import EntryType
-from backstay.snapshot.inspect import inspect
 from backstay.telemetry import SilentProgress
 from tests.support.etcd.broken_directories import put_back_older_database
 from tests.support.samples import golden
@@ -135,16 +134,18 @@ def test_concurrent_writes_of_a_running_etcd_are_not_damage(
     sound = database.read_bytes()
     looks: list[int] = []
 
-    def inspect_while_it_writes(*arguments: Any, **options: Any) -> Any:
+    open_file = store.open_file
+
+    def open_while_it_writes(*arguments: Any, **options: Any) -> Any:
         looks.append(1)
         is_writing = len(looks) == 1 or not rests
         descriptor = os.open(database, os.O_RDWR)
         os.pwrite(descriptor, b"\xff" * 8192 if is_writing else sound[8192:16384], 8192)
         os.close(descriptor)
         os.utime(database, ns=(0, len(looks)))
-        return inspect(*arguments, **options)
+        return open_file(*arguments, **options)
 
-    monkeypatch.setattr(store, "inspect", inspect_while_it_writes)
+    monkeypatch.setattr(store, "open_file", open_while_it_writes)
     with database.open("rb") as held:
         fcntl.flock(held, fcntl.LOCK_EX)
         stored = store.of_directory(tmp_path / "data")
