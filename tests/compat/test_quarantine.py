@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import subprocess
 import sys
 import time
@@ -36,7 +37,7 @@ def test_no_other_user_reaches_the_etcd_of_a_drill(
         assert socket.parent.stat().st_mode & 0o777 == 0o700
         (etcd,) = _running(newest_peer.etcd, socket.parent)
         assert not listening_ports(etcd)
-        assert b"BACKSTAY" not in Path(f"/proc/{etcd}/environ").read_bytes()
+        assert re.findall(rb"BACKSTAY\w*", Path(f"/proc/{etcd}/environ").read_bytes()) == [b"BACKSTAY_SANDBOX"]
         assert connect(endpoint.address) == b""
         if CAN_BE_STARTED:  # else the mode of the directory has to do
             assert b"Permission denied" in connect(endpoint.address, BECOME_NOBODY)

@@ -28,6 +28,7 @@ from backstay.lab.shell import write_shell
 from backstay.lab.state.attempt import Attempt, now, read_attempt, read_beat
 from backstay.lab.state.directories import LabDirectory, LabsDirectory, remove
 from backstay.lab.state.progress import Achievement, Progress, edit_progress, read_progress
+from backstay.runtime import machine
 from backstay.telemetry import Progress as ProgressReport
 
 STUCK_SECONDS, STUCK_CHECKS = 300.0, 3
@@ -311,12 +312,13 @@ def _is_free(port: int) -> bool:
 
 NEEDED_BYTES, LEFT_BYTES = 1 << 30, 1 << 27
 """The free space needed to start a lab, and to continue one: etcd reserves 64 MiB for its log."""
-CLUSTER_MARKS = (Path("/etc/kubernetes/manifests"), Path("/var/lib/etcd"))
+CLUSTER_MARKS = (Path("etc/kubernetes/manifests"), Path("var/lib/etcd"))
 
 
 def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
     """Raise `LAB_REFUSED` for root, and on machines that belong to a cluster."""
-    found = [str(marker) for marker in marks if os.path.lexists(marker)]
+    paths = (machine.root() / mark for mark in marks)
+    found = [str(path) for path in paths if os.path.lexists(path)]
     if found:
         raise errors.LAB_REFUSED.error(
             "labs do not run here, because this machine may be part of a cluster",
