@@ -12,6 +12,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.host.systemd import Systemd
 from backstay.runtime.child_processes import python_environment
+from backstay.runtime.machine import SANDBOX_VARIABLE
 
 
 class UnitRunner(Systemd):
@@ -33,7 +34,7 @@ class UnitRunner(Systemd):
         settings = dict(line.split("=", 1) for line in lines if "=" in line and not line.startswith("#"))
         given = self.variables(unit)
         python = {name: text for name, text in python_environment().items() if name.startswith("PYTHON")}
-        python |= {name: text for name, text in os.environ.items() if name.startswith("AWS_")}  # see conftest.py
+        python |= {name: text for name, text in os.environ.items() if name.startswith(("AWS_", SANDBOX_VARIABLE))}
         done = subprocess.run(
             self.command(unit),
             env={"PATH": os.defpath, "BACKSTAY_HOST_ROOT": str(self._root), **python, **given},

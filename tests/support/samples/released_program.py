@@ -39,6 +39,7 @@ _DEFAULTS = {
     'ROOT") or "/")': f'ROOT") or {_SANDBOX} or "/")',
     'ROOT_VARIABLE) or "/")': f'ROOT_VARIABLE) or {_SANDBOX} or "/")',
     'Path("/var/tmp")': f'Path({_SANDBOX} or "/var/tmp")',
+    "in discover().found": f'in discover(Path({_SANDBOX} or "/")).found',
     "if listens(options.endpoints[0]):": f"if not {_SANDBOX} and listens(options.endpoints[0]):",
 }
 # This runs in the released source tree, so it imports the names of that time.

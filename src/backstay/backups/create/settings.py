@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import field
 from datetime import datetime
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.repository.points.companions import CompanionSet
 from backstay.repository.points.incremental import BaseRule
+from backstay.runtime import machine
 from backstay.runtime.quick_dataclass import dataclass
 
 USUAL_CLUSTER = "etcd"
@@ -22,7 +24,7 @@ class BackupSettings:
     """What holds for every backup of a cluster in one copy, whoever makes it."""
 
     cluster: str
-    root: Path = Path("/")
+    root: Path = field(default_factory=machine.root)
     """The root directory of the host that has the companions."""
     companions: tuple[str, ...] = ()
     companion_recipients: tuple[str, ...] = ()
