@@ -3,8 +3,8 @@
     STATE/history/<cluster>/<destination>/<number>
     STATE/history/<cluster>/<destination>/pending      the backup that is being stored; it explains a run that was killed
 
-The file with the highest number belongs to the newest backup. The others belong to backups that no later one continues. Reading
-them needs no key and no storage, and they survive the loss of etcd's disk.
+The file with the highest number belongs to the newest backup. The others belong to backups that no later one continues, and to the
+regular backup before an extra one. Reading them needs no key and no storage, and they survive the loss of etcd's disk.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome, series_of
 from backstay.formats.deletion import Deletion
 from backstay.formats.membership import Member
+from backstay.history.breaks import Break, find_break
 from backstay.history.deletion_files import DeletionFiles
 from backstay.history.deletions import FollowedDeletion, count_missing, find_deletion
 from backstay.history.fingerprint import Fingerprint
@@ -66,6 +67,12 @@ class LastBackup:
     """The client URL from which the backup was taken; empty if it is unknown. Two etcds can agree in everything else."""
     key_counts: tuple[KeyCount, ...] = ()
     """The counts of this backup and the earlier ones in its destination, for another destination that was away meanwhile."""
+    is_extra: bool = False
+    """Whether it is an extra backup that has found no break. Then the host also remembers the regular backup before it."""
+
+    def recorded_keys(self, *, is_break: bool) -> int | None:
+        """The count of keys for other hosts. That of an extra backup must not make a deletion look gradual to them."""
+        return None if self.is_extra and not is_break else self.state.counted_keys
 
     @property
     def next_series(self) -> str:
@@ -138,6 +145,31 @@ class Memory(NamedTuple):
         if self.remembered:
             return Comparison(outcome, previous, self.remembered[-1].next_series, self.remembered[-1].number + 1)
         return Comparison(outcome, previous, series_of(seed), 1)
+
+
+def last_regular(remembered: Sequence[LastBackup]) -> LastBackup:
+    """The last scheduled or manual one of the `remembered` backups; without such a backup, the last one."""
+    return next((backup for backup in reversed(remembered) if not backup.is_extra), remembered[-1])
+
+
+def break_after_last(
+    state: Fingerprint,
+    remembered: Sequence[LastBackup],
+    before: Fingerprint,
+    max_key_loss: float,
+    counts_since: Callable[[datetime], Iterable[KeyCount]],
+) -> tuple[LastBackup, Break | None]:
+    """The break in `state`, if any, and the backup that it follows. `before` is the fingerprint of the last `remembered` one.
+
+    Keys are counted from the last regular backup. An extra one may lie in the middle of a mass deletion, and split it into two
+    small ones. It may also have the many keys of a pipeline, which are gone by night.
+    """
+    last = remembered[-1]
+    regular = last_regular(remembered)
+    if regular is last or not may_continue(state, before):
+        return last, find_break(state, before, last.id, max_key_loss, counts_since(last.time))
+    broken = find_break(state, regular.fingerprint(), regular.id, max_key_loss, counts_since(regular.time))
+    return (last, None) if broken is None else (regular, broken)
 
 
 def check_memory(remembered: Sequence[LastBackup], pending: LastBackup | None, own: Iterable[StoredBackup]) -> Memory:
@@ -260,12 +292,22 @@ class LastBackups:
     def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
         """Remember `backup`, and forget the backup that it has `continued`. Raises the errors of writing."""
         counts: Sequence[KeyCount] = ()
-        for last in self.read()[-1:]:
+        remembered = self.read()
+        replaced = [] if continued is None else [continued]
+        if continued is None or continued.id not in (last.id for last in remembered[-1:]):
+            backup = replace(backup, is_extra=False)
+        elif backup.is_extra:
+            replaced = [continued] if continued.is_extra else []
+        else:
+            replaced.append(last_regular(remembered))
+        for last in remembered[-1:]:
             counts = last.key_counts
             number = max(backup.number, last.number) if last.series == backup.series else backup.number
             backup = replace(backup, compared_since=last.compared_since, number=number)
         since = min(filter(None, (backup.compared_since, backup.state.revision)))
-        backup = replace(backup, compared_since=since, key_counts=with_count(counts, backup.time, backup.state))
+        if not backup.is_extra:
+            counts = with_count(counts, backup.time, backup.state)
+        backup = replace(backup, compared_since=since, key_counts=tuple(counts))
         with translated(self._directory):
             make_directories(self._disk, self._directory, 0o700)
             older = _numbered(self._directory)
@@ -277,7 +319,7 @@ class LastBackups:
             ):
                 for piece in _encode(backup):
                     file.write([piece])
-            keep = [path for path in older if continued is None or path != continued.path][1 - _MOST_KEPT :]
+            keep = [path for path in older if all(path != old.path for old in replaced)][1 - _MOST_KEPT :]
             for path in older:
                 if path not in keep:
                     path.unlink(missing_ok=True)
@@ -352,6 +394,7 @@ def _encode(backup: LastBackup) -> Iterator[bytes]:
         **({"endpoint": backup.endpoint} if backup.endpoint else {}),
         **({"key_counts": [(time.isoformat(), keys) for time, keys in backup.key_counts]} if backup.key_counts else {}),
         **({"series": backup.series, "number": backup.number} if backup.series else {}),
+        **({"extra": True} if backup.is_extra else {}),
     )
 
 
@@ -374,6 +417,7 @@ def _read_backup(file: BinaryIO, path: Path) -> LastBackup:
             number=int(header.get("number", 0)),
             endpoint=header.get("endpoint", ""),
             key_counts=tuple(KeyCount(datetime.fromisoformat(time), int(keys)) for time, keys in counts),
+            is_extra=bool(header.get("extra")),
         )
 
 

@@ -6,7 +6,8 @@
 * backstay made it, or `remove_unrecorded` includes files of other programs.
 * It is not held, as the last backup before a break is.
 * A later backup was compared with it, or a person has released it (`history.proof`).
-* It is older than `keep`, and no rule of `policy` keeps it.
+* It is older than `keep`, and no rule of `policy` keeps it. An extra backup stays for seven days instead, and
+  counts for none of the other rules.
 * A newer good backup stays. A backup with a date in the future does not count.
 * It is not one of the `keep_last` newest good backups.
 * It is not the good backup with the highest revision. Revisions always grow, so this backup is the newest even if a clock
@@ -26,7 +27,7 @@ from enum import Enum
 from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.policy.retention.decide import kept_by_rules
 from backstay.policy.retention.last_readable import last_readable
-from backstay.policy.retention.policy import Policy
+from backstay.policy.retention.policy import EXTRA_KEPT, Policy
 from backstay.runtime.quick_dataclass import dataclass
 
 DEFAULT_KEEP_LAST = 3
@@ -48,6 +49,7 @@ class Reason(Enum):
     HELD = "held by the .hold file beside it"
     FUTURE = "from the future"
     YOUNG = "younger than --keep"
+    EXTRA = "an extra backup, younger than seven days"
     RULE = "a rule of the tier keeps it"
     LAST = "one of the newest good ones"
     HIGHEST_REVISION = "the highest revision"
@@ -89,6 +91,7 @@ class BackupFile:
     is_held: bool = False
     is_uncompared: bool = False
     assessment: Assessment = NOT_ASSESSED
+    is_extra: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +126,8 @@ class _Staying:
 def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> Decision:
     """Decide at the time `now`."""
     ordered = sorted(files, key=lambda file: (file.saved, file.name), reverse=True)
-    good = [file for file in ordered if file.good and file.saved <= now and file.whose is not Whose.ANOTHER]
+    regular = [file for file in ordered if not file.is_extra]
+    good = [file for file in regular if file.good and file.saved <= now and file.whose is not Whose.ANOTHER]
     ours = _Staying.of([file for file in good if file.ours and file.whose is Whose.OWN], retention.keep_last)
     every = _Staying.of(good, retention.keep_last)
     why = {file.name: _reason(file, ours if file.ours else every, now, retention) for file in ordered}
@@ -151,7 +155,9 @@ def _reason(file: BackupFile, staying: _Staying, now: datetime, retention: Reten
         return Reason.HELD
     if file.saved > now:
         return Reason.FUTURE
-    if now - file.saved <= retention.keep:
+    if file.is_extra and now - file.saved <= EXTRA_KEPT:
+        return Reason.EXTRA
+    if not file.is_extra and now - file.saved <= retention.keep:
         return Reason.YOUNG
     if file.name in staying.last:
         return Reason.LAST

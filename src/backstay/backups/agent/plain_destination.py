@@ -30,7 +30,7 @@ from backstay.backups.plain.breaks import (
 )
 from backstay.backups.plain.cleanup import clean
 from backstay.backups.plain.compress_encrypt import Sealing
-from backstay.backups.plain.destination import Destination, assessment_at, examine, flaw_of_bytes, origin_at
+from backstay.backups.plain.destination import Destination, counts_for_schedule, examine, flaw_of_bytes, origin_at
 from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, record_name
 from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.origin import Origin
@@ -123,15 +123,15 @@ class OpenPlainCopy:
         if own := self._remembered():
             self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
         for name, saved, whose in self._recorded_backups(now, _LOOKED_AT):
-            if whose is Whose.OWN and not assessment_at(self._destination, name).is_stale:
+            if whose is Whose.OWN and counts_for_schedule(self._destination, name):
                 return saved
         return None
 
-    def store(self, source: ReadCluster, taken: datetime) -> Stored:
+    def store(self, source: ReadCluster, taken: datetime, *, is_extra: bool = False) -> Stored:
         with NamelessFile(source.scratch) as sealed:
-            return self._store(source, taken, sealed)
+            return self._store(source, taken, sealed, is_extra=is_extra)
 
-    def _store(self, source: ReadCluster, taken: datetime, sealed: NamelessFile) -> Stored:
+    def _store(self, source: ReadCluster, taken: datetime, sealed: NamelessFile, *, is_extra: bool) -> Stored:
         copy = self._copy
         vanished = vanished_findings(copy.name, self._names, self._last_backups())
         with source.open() as store:
@@ -147,6 +147,7 @@ class OpenPlainCopy:
             cluster_name=copy.settings.cluster,
             assessment=assessment,
             companions=companions,
+            is_extra=is_extra,
         )
         self._cluster = parcel.cluster
         with source.open() as store:

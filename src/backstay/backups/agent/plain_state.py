@@ -27,7 +27,7 @@ def plain_state(
     own = [one.file for one in recorded if cluster.whose(one.origin) is Whose.OWN] or [
         one.file for one in recorded if cluster.whose(one.origin) is Whose.UNKNOWN
     ]
-    dated = [file for file in own if file.good and not is_in_future(file.saved, now)]
+    dated = [file for file in own if file.good and not file.is_extra and not is_in_future(file.saved, now)]
     dated.sort(key=lambda file: (file.saved, file.name), reverse=True)
     newest = next((file for file in dated if not file.assessment.is_stale), None)
     waiting = uncompared_files(holdings.backups, holdings.released)

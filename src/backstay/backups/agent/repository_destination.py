@@ -68,6 +68,7 @@ from backstay.repository.notes.verification_results import (
 )
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import damaged_points
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.record.entries import Entry
@@ -178,12 +179,12 @@ class OpenRepositoryCopy:
         """The counts of keys in the backups after `since`."""
         return list(recorded_counts(self._repository, self._state, self._copy.cluster, since))
 
-    def store(self, source: ReadCluster, taken: datetime) -> Stored:
+    def store(self, source: ReadCluster, taken: datetime, *, is_extra: bool = False) -> Stored:
         from backstay.backups.create.create import BackupTarget, create_backup
 
         tools = self._copy.tools
         target = BackupTarget(self._repository, self._state, self._copy.settings, tools.clock, tools.entropy)
-        report = create_backup(target, source, BackupOptions(taken=taken), SilentProgress())
+        report = create_backup(target, source, BackupOptions(taken=taken, is_extra=is_extra), SilentProgress())
         self._new_point = report.point.manifest.id
         breaks = with_evidence(self.breaks(), report.broken)
         base = report.point.base_reason
@@ -335,7 +336,8 @@ class OpenRepositoryCopy:
         remembered = self._state.last_backups(self._copy.cluster).read()
         # The backups of a spare machine must not hide that those of this host have stopped.
         of_spares = lineages_of_spares(self._repository, points, [backup.id for backup in remembered])
-        state = copy_state_of([point for point in points if point.lineage not in of_spares], facts, now)
+        own = [point for point in points if point.lineage not in of_spares]
+        state = copy_state_of(own, facts, now, extra_backups(self._repository, own))
         return replace(
             with_comparisons(state, self._repository, catalogue, self._copy.name, self._copy.cluster, remembered),
             points=len(points),

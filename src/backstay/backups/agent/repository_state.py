@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import cache, partial
 
 from backstay import errors
 from backstay.backups.agent.destination import CopyState, Verified
@@ -13,9 +14,11 @@ from backstay.backups.agent.objectives import report_lifetime
 from backstay.formats.assessment import NOT_ASSESSED, Answer
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import gap_findings, left_behind, points_before_gaps, uncompared_points
+from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import BROKEN, Catalogue, is_authorized, listed_manifests, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.notes.verification_results import Fact, PointFact, rank, unresolved_failures
+from backstay.repository.points.extra_backups import tagged_as_extra
 from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
@@ -54,8 +57,13 @@ def with_comparisons(
     )
 
 
-def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: datetime) -> CopyState:
-    """The state of a repository, computed from its points (oldest first) and the recorded verifications."""
+def copy_state_of(
+    points: Sequence[Manifest], facts: Sequence[Fact], now: datetime, extra: Collection[str] = ()
+) -> CopyState:
+    """The state of a repository, computed from its points (oldest first) and the recorded verifications.
+
+    The `extra` backups must not hide that the scheduled ones have stopped, nor make the other copies look late.
+    """
     heads = Heads.of(points)
     own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]
     order = {head.lineage: number for number, head in enumerate(heads.newest)}
@@ -77,7 +85,7 @@ def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: dateti
     bad = [failures[point.id] for point in points if point.id in failures]
     drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
-    past = [point for point in points if not is_in_future(point.time, now)]
+    past = [point for point in points if not is_in_future(point.time, now) and point.id not in extra]
     dated = Heads.of([point for point in past if not point.assessment.is_stale]).newest
     # A backup that nobody has checked, such as that of a file, ends no warning.
     checked = [point for point in past if point.assessment.readable is not Answer.UNKNOWN]
@@ -153,7 +161,8 @@ def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage
     Damaged manifests are skipped. Raises `REPOSITORY_NEWER`, and the store's own errors.
     """
     listed = listed_manifests(repository, f"{lineage}/" if lineage else "")
-    ends = (_back_to_head(repository, name, own) for name, own in listed.items())
+    tagged = cache(partial(tagged_as_extra, repository))
+    ends = (_back_to_head(repository, name, own, tagged) for name, own in listed.items())
     found = []
     for manifest in heapq.merge(*ends, key=lambda manifest: manifest.time, reverse=True):
         if manifest.kind == BACKUP and cluster in ("", manifest.cluster):
@@ -163,8 +172,10 @@ def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage
     return Heads(tuple(sorted(found, key=lambda manifest: manifest.time)))
 
 
-def _back_to_head(repository: Repository, lineage: str, sequences: Sequence[int]) -> Iterator[Manifest]:
-    """The maintenance commits at the end of a lineage, the last one first, and then its newest backup that is not stale."""
+def _back_to_head(
+    repository: Repository, lineage: str, sequences: Sequence[int], tagged: Callable[[], Collection[str]]
+) -> Iterator[Manifest]:
+    """The last maintenance commits of a lineage, newest first, and then its newest backup that is neither stale nor extra."""
     for sequence in reversed(sequences[-_LOOKED_AT:]):
         try:
             manifest = read_manifest(repository, lineage, sequence, None)
@@ -172,6 +183,8 @@ def _back_to_head(repository: Repository, lineage: str, sequences: Sequence[int]
             continue  # verification reports damage; it must not prevent a new backup
         if manifest.kind != BACKUP:
             yield manifest
+        elif manifest.public.extra or (manifest.format == FORMAT_1 and manifest.id in tagged()):
+            continue
         elif is_authorized(repository, manifest) and not manifest.assessment.is_stale:
             yield manifest
             return

@@ -28,7 +28,7 @@ from backstay.history.breaks import (
 from backstay.history.chain import has_witness
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.key_loss import KeyCount, has_lost_keys
-from backstay.history.last_backups import LastBackup, Memory
+from backstay.history.last_backups import LastBackup, Memory, break_after_last
 from backstay.history.proof import StoredBackup, before_breaks
 from backstay.history.relation import Relation, compare, may_continue
 from backstay.history.retained import (
@@ -109,7 +109,11 @@ def find_continuity(
         return Continuity()
     if last is not None and reading[0] < last.time <= reading[1] and compare(state, before) is Relation.BEHIND:
         return Continuity(previous=previous, is_overtaken=True)
-    broken = find_break(state, before, previous, max_key_loss, counts_since(last.time) if last else ())
+    if last is None:
+        broken = find_break(state, before, previous, max_key_loss)
+    else:
+        last, broken = break_after_last(state, remembered, before, max_key_loss, counts_since)
+        previous = last.id
     _log.info("revision %d after the backup %s: %s", state.revision, previous, broken or "no break")
     undone = tuple(recovery.member for recovery in before.recoveries_since(state))
     after = partial(

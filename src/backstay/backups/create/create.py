@@ -47,12 +47,15 @@ from backstay.history.breaks import Break
 from backstay.history.last_backups import LastBackup
 from backstay.repository import compression, object_names
 from backstay.repository.compression import BASE_LEVEL, pack
+from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.lineage.public_facts import PublicFacts
+from backstay.repository.notes.tags import put_tag
 from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
+from backstay.repository.points.extra_backups import EXTRA_TAG
 from backstay.repository.points.incremental import newest_lineage
 from backstay.repository.points.store_keys import with_store_keys
 from backstay.repository.points.writer import back_up
@@ -213,6 +216,7 @@ def _commit(
         state=fingerprint,
         cluster_id=cluster_id,
         endpoint=source.described.get("endpoint", ""),
+        is_extra=options.is_extra,
     )
     comparer = Comparer(repository, state, cluster, settings.max_key_loss, clock, entropy, settings.counts_elsewhere)
     # The data of a stale snapshot may be of any age, so it is no break if the last backup has overtaken it.
@@ -237,12 +241,14 @@ def _commit(
         lineage=lineage,
         differs=options.differs or continuity.differs,
         next_lineage=continuity.lineage,
-        public=PublicFacts(comparison=compared.comparison, assessment=assessment),
+        public=PublicFacts(comparison=compared.comparison, assessment=assessment, extra=options.is_extra),
         archived=SpooledHistory(archive_directory(state.directory, cluster), repository, clock, patience),
     )
     writer = Writer(key, state.epoch(repository, now, entropy), now, entropy, source.scratch, progress, options.rule)
     committed = back_up(repository, store, classification, draft, memory, writer)
     memory = None  # free the old memory before the new one is stored: with millions of records, each is large
+    if options.is_extra and committed.manifest.format == FORMAT_1:
+        put_tag(repository, [committed.manifest], EXTRA_TAG, key, now=now, entropy=entropy)
     comparer.finish(compared, committed.manifest)
     forgotten = _remember(state, committed, companions, entropy)
     save_report(settings.report_file, assessed, committed.manifest.id)
@@ -257,7 +263,7 @@ def _commit(
         committed.manifest,
         key,
         seconds=seconds,
-        keys=fingerprint.counted_keys,
+        keys=new.recorded_keys(is_break=continuity.broken is not None),
         revision=fingerprint.revision,
         others=recoveries,
     )

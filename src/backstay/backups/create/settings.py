@@ -70,8 +70,10 @@ class BackupOptions:
     """Why etcd does not continue the last backup, if the caller knows that already."""
     waits_for_archive: bool = True
     """False while the archive waits for this backup."""
+    is_extra: bool = False
+    """Whether it only saves etcd's history after an accident. It stays for seven days, and replaces no scheduled backup."""
 
     @property
     def rule(self) -> BaseRule:
-        """When the backup is a full one."""
-        return BaseRule(is_readable=True, forced=self.full_because)
+        """When the backup is a full one. A new day makes no extra backup full: the host would lose the key of the last one."""
+        return BaseRule(is_readable=not self.is_extra, forced=self.full_because)

@@ -53,7 +53,7 @@ from backstay.history.findings import Gap, forgetful_findings, uncompared_findin
 from backstay.history.fingerprint import Fingerprint, file_digest
 from backstay.history.holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, settle_deletions
 from backstay.history.key_loss import KeyCount
-from backstay.history.last_backups import LastBackup, LastBackups, Memory
+from backstay.history.last_backups import LastBackup, LastBackups, Memory, break_after_last
 from backstay.history.proof import StoredBackup, before_breaks
 from backstay.history.relation import Relation, compare
 from backstay.policy.key_loss import MAX_KEY_LOSS
@@ -118,6 +118,7 @@ def store_compared(
         members=saved.members,
         state=saved.fingerprint,
         endpoint=saved.endpoint,
+        is_extra=record.is_extra,
     )
     try:
         memory = Memory() if host is None else _finish_interrupted(host, destination)
@@ -133,9 +134,8 @@ def store_compared(
         with _only_logged():
             host.begin(new)
             comparison = found
-    parcel = replace(
-        parcel, record_bytes=with_comparison(parcel.record_bytes, comparison, held, new.state.counted_keys)
-    )
+    keys = new.recorded_keys(is_break=broken is not None)
+    parcel = replace(parcel, record_bytes=with_comparison(parcel.record_bytes, comparison, held, keys))
     bring(destination, parcel, now, retention, verify_copy=verify_copy)
     if host is not None and saved.state_directory is not None and comparison.series:
         with _only_logged():
@@ -218,10 +218,10 @@ def _hold_before_break(
         yield from saved.counts_elsewhere(time)
 
     last = next(reversed(memory.remembered), None)
+    broken = None
+    if last is not None:
+        last, broken = break_after_last(state, memory.remembered, last.fingerprint(), limit, counts_since)
     previous = last.name if last is not None else ""
-    broken = (
-        find_break(state, last.fingerprint(), last.id, limit, counts_since(last.time)) if last is not None else None
-    )
     if last is not None and broken is None and memory.forgotten is None and not state.recoveries:
         return previous, None, ()
     earlier = _earlier_records(destination, parcel)

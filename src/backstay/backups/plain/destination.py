@@ -22,6 +22,7 @@ from backstay.backups.plain.metadata_file import (
     comparison_of,
     decode_record,
     is_about,
+    is_extra,
     origin_of,
 )
 from backstay.backups.plain.origin import ANY, Origin
@@ -141,7 +142,14 @@ def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
             BackupFile(blob.name, parsed.saved, good=False, ours=ours), None, flaw, origin=origin, recorded=recorded
         )
     return Held(
-        BackupFile(blob.name, parsed.saved, good=True, revision=record.revision, assessment=record.assessment),
+        BackupFile(
+            blob.name,
+            parsed.saved,
+            good=True,
+            revision=record.revision,
+            assessment=record.assessment,
+            is_extra=record.is_extra,
+        ),
         record,
         origin=origin,
         recorded=recorded,
@@ -153,9 +161,10 @@ def origin_at(destination: Destination, backup: str) -> Origin:
     return origin_of(_fetched(destination, record_name(backup)))
 
 
-def assessment_at(destination: Destination, backup: str) -> Assessment:
-    """The assessment in the record of `backup`. Raises the errors of the store."""
-    return assessment_of(_fetched(destination, record_name(backup)))
+def counts_for_schedule(destination: Destination, backup: str) -> bool:
+    """Whether `backup` is neither stale nor an extra one. Raises the errors of the store."""
+    record = _fetched(destination, record_name(backup))
+    return not (assessment_of(record).is_stale or is_extra(record))
 
 
 def assessment_beside(file: Path) -> Assessment:

@@ -50,6 +50,7 @@ class BackupRecord:
     origin: Origin = ANY
     assessment: Assessment = NOT_ASSESSED
     companions: CompanionsRecord | None = None
+    is_extra: bool = False
 
 
 class RecordedComparison(NamedTuple):
@@ -79,6 +80,7 @@ def encode_record(
             "findings": [finding.code for finding in report.findings],
             "assessment": record.assessment.as_json(),
             "companions": None if files is None else files._asdict(),
+            **({"extra": True} if record.is_extra else {}),
             "compressed": compressed,
             "encrypted_to": list(encrypted_to),
             "snapshot": {
@@ -161,7 +163,14 @@ def decode_record(data: bytes) -> BackupRecord | str:
         companions = CompanionsRecord(
             _text(files.get("file")), _count(files.get("size")) or 0, _text(files.get("sha256"))
         )
-    return BackupRecord(file, saved, size, sha256, revision, origin_of(data), assessment_of(data), companions)
+    return BackupRecord(
+        file, saved, size, sha256, revision, origin_of(data), assessment_of(data), companions, is_extra(data)
+    )
+
+
+def is_extra(data: bytes) -> bool:
+    """Whether the record is that of an extra backup."""
+    return (_ours(_decoded(data)) or {}).get("extra") is True
 
 
 def assessment_of(data: bytes) -> Assessment:

@@ -54,6 +54,7 @@ def pack(
     cluster_name: str = "",
     assessment: Assessment | None = None,
     companions: CompanionSet | None = None,
+    is_extra: bool = False,
 ) -> Parcel:
     """Compress and encrypt the snapshot into `sealed`. `cluster_name` is the name in `backstay.toml`. Raises as `seal` does."""
     path = saved.path
@@ -65,7 +66,9 @@ def pack(
     own = hex_id(saved.member_id)
     members = frozenset({own, *(hex_id(comparison.member_id) for comparison in saved.comparisons)})
     cluster = Origin("" if saved.cluster_id is None else hex_id(saved.cluster_id), members, cluster_name)
-    record = BackupRecord(name, time, size, sha256, saved.revision, replace(cluster, members=frozenset({own})))
+    record = BackupRecord(
+        name, time, size, sha256, saved.revision, replace(cluster, members=frozenset({own})), is_extra=is_extra
+    )
     record = replace(record, assessment=assessment or Assessment(current=Answer.YES if saved.is_current else Answer.NO))
     files = b""
     if companions is not None and sealing.recipients is not None:

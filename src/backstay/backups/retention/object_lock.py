@@ -19,7 +19,7 @@ from backstay.blobs.interface import Answer, BlobStore
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.history.retained import uncompared_points
 from backstay.policy.retention.lock_expiry import HOLD_LOCK, MARGIN, lock_until, renewed_lock
-from backstay.policy.retention.policy import Policy
+from backstay.policy.retention.policy import EXTRA_KEPT, Policy
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
 from backstay.repository.lineage.manifest import Manifest, RunReference
@@ -191,6 +191,8 @@ def _spans(points: Iterable[Manifest], policy: Policy) -> dict[str, _Span]:
         ]
         for name, kind in (*objects, (point.where, "manifest")):
             until = lock_until(kind, point.time, policy)
+            if point.public.extra:
+                until = max(until, point.time + EXTRA_KEPT)
             known = found.get(name, _Span(point.time, until, until))
             first = min(known, _Span(point.time, until, until))
             found[name] = _Span(first.start, first.given, max(known.until, until))

@@ -38,11 +38,12 @@ def held_by(points: Iterable[Manifest], other: Repository) -> frozenset[str]:
 def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, promised: timedelta) -> frozenset[str]:
     """The ids of `points` that may be deleted here, because one of `others` holds them or because they need no copy.
 
-    A point needs no copy if it is older than the newest point by more than `promised`. A repository that cannot be read counts as
-    empty.
+    A point needs no copy if it is older than the newest point by more than `promised`, or is an extra backup, which may be in
+    one repository alone. A repository that cannot be read counts as empty.
     """
     newest = max((point.time for point in points), default=None)
     removable = {point.id for point in points if newest is not None and newest - point.time > promised}
+    removable |= {point.id for point in points if point.public.extra}
     for open_repository in others:
         try:
             with open_repository() as repository:

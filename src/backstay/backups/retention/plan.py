@@ -28,6 +28,7 @@ from backstay.repository.lineage.maintenance_changes import Expiry, Fade
 from backstay.repository.lineage.manifest import Manifest, PointFacts, RunReference
 from backstay.repository.lineage.point_states import without_history
 from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import Hold
 from backstay.runtime.quick_dataclass import dataclass
@@ -131,7 +132,13 @@ def make_plan(
         if cluster in ("", manifest.cluster)
     ]
     held = {point for hold in holds if hold.is_active(now) for point in hold.points}
-    kept = Kept(held=held, pinned=pinned, copied=copied, uncompared=uncompared_points(repository, catalogue))
+    kept = Kept(
+        held=held,
+        pinned=pinned,
+        copied=copied,
+        uncompared=uncompared_points(repository, catalogue),
+        extra=extra_backups(repository, manifests),
+    )
     decision = decide(points, now, policy, kept)
     earlier_promise = promised_before(catalogue, cluster)
     remove_history_of = _find_expired_history(
@@ -222,6 +229,7 @@ def point_of(
         parent=parents.get(manifest.lineage, ""),
         replaces_in="" if original == manifest.lineage else original,
         assessment=manifest.assessment,
+        is_extra=manifest.public.extra,
     )
 
 

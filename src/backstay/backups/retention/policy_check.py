@@ -28,6 +28,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import still_readable
 from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
 from backstay.repository.points.damage import lost_points
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
 
@@ -102,10 +103,9 @@ def disputed_points(
     if not marked:
         return ()
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
-    unproven = Kept(uncompared=uncompared_points(repository, catalogue))
-    judgement = judge(
-        catalogue, (*catalogue.points, *marked), stored, facts, policy, now, cluster=cluster, kept=unproven
-    )
+    points = (*catalogue.points, *marked)
+    protected = Kept(uncompared=uncompared_points(repository, catalogue), extra=extra_backups(repository, points))
+    judgement = judge(catalogue, points, stored, facts, policy, now, cluster=cluster, kept=protected)
     kept = [manifest for manifest in marked if manifest.id in judgement.keep_reasons]
     lost = lost_points(repository, kept)
     return tuple(manifest for manifest in kept if manifest.id not in lost)
@@ -144,7 +144,7 @@ def overdue_points(
     if any(isinstance(commit.change, Sweep) and commit.change.points and commit.time >= then for commit in commits):
         return ()
     old = [point for point in points if point.time <= then]
-    keep = judge(catalogue, old, {}, facts, policy, then).keep_reasons
+    keep = judge(catalogue, old, {}, facts, policy, then, kept=Kept(extra=extra_backups(repository, old))).keep_reasons
     if not (remove := [point for point in old if point.id not in keep]):
         return ()
     held = {point for hold in read_holds(repository) if hold.forbids_deletion(then, after) for point in hold.points}

@@ -43,6 +43,7 @@ from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import Fact, read_facts
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.record.events import compact_record, record_deletions
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
@@ -155,7 +156,8 @@ def plan_sweep(
     uncompared = uncompared_points(repository, catalogue)
     inventory = replace(inventory, uncompared=uncompared, proofs=proofs_of(catalogue, points))
     if policies:
-        inventory = _with_policies(inventory, catalogue, points, read_facts(repository), policies)
+        extra = extra_backups(repository, points)
+        inventory = _with_policies(inventory, catalogue, points, extra, read_facts(repository), policies)
     merges = prove_rows(repository, catalogue.lineages, inventory.sizes, proven)
     batches = frozenset(batch.name for batch in batches_in(inventory.stored.values(), catalogue.named_runs))
     inventory = replace(inventory, proven=merges.rows, batches=batches, continuing=catalogue.parents_among(points))
@@ -395,6 +397,7 @@ def _with_policies(
     inventory: Inventory,
     catalogue: Catalogue,
     points: Sequence[Manifest],
+    extra: Collection[str],
     facts: Sequence[Fact],
     policies: Sequence[ClusterPolicy],
 ) -> Inventory:
@@ -404,7 +407,7 @@ def _with_policies(
     protected = {point.id: "it belongs to another cluster" for point in others}
     keep_history = {point.id for point in points}
     for entry in policies:
-        kept = Kept(held=inventory.held, pinned=inventory.pinned, copied=entry.copied)
+        kept = Kept(held=inventory.held, pinned=inventory.pinned, copied=entry.copied, extra=extra)
         judgement = judge(
             catalogue, points, inventory.stored, facts, entry.policy, inventory.now, cluster=entry.cluster, kept=kept
         )

@@ -135,7 +135,7 @@ def _backups_table(known: Sequence[_Known], failed: Collection[str], place: str)
             facts.keys if facts is not None else SEALED,
             size_text(manifest.stored_bytes),
             verified_cell(verified, has_failed=manifest.id in failed),
-            ",".join(all_tags(facts, tags)),
+            ",".join(all_tags(manifest, facts, tags)),
         )
         for manifest, facts, verified, tags in known
     ]

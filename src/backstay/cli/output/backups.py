@@ -15,6 +15,7 @@ from backstay.cli.output.times import day, moment
 from backstay.cli.output.times import time_plain as time_plain
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.points.extra_backups import EXTRA_TAG
 from backstay.repository.points.name_conflicts import NAME_SHARED, name_conflicts
 from backstay.repository.repository import Repository
 from backstay.text.plural import counted
@@ -81,13 +82,14 @@ def point_plain(
         },
         "hash_kv": facts.hash_kv.hash if whole else None,
         "source": dict(facts.source),
-        "tags": list(all_tags(facts, tags)),
+        "tags": list(all_tags(manifest, facts, tags)),
     }
 
 
-def all_tags(facts: PointFacts | None, given: Sequence[str]) -> tuple[str, ...]:
+def all_tags(manifest: Manifest, facts: PointFacts | None, given: Sequence[str]) -> tuple[str, ...]:
     """The tags that a backup was made with, if they can be decrypted, and the tags that `backstay tag` added (`given`)."""
-    return tuple(dict.fromkeys((*(facts.tags if facts is not None else ()), *given)))
+    kind = [EXTRA_TAG] if manifest.public.extra else []
+    return tuple(dict.fromkeys((*kind, *(facts.tags if facts is not None else ()), *given)))
 
 
 def verified_plain(verified: Verified) -> dict[str, Plain] | None:
@@ -114,7 +116,7 @@ def verified_cell(verified: Verified, *, has_failed: bool, with_day: bool = Fals
 
 def summary_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str] = ()) -> list[tuple[str, object]]:
     """A backup as labels and values, without the hashes and counters of `point_rows`."""
-    words = all_tags(facts, tags)
+    words = all_tags(manifest, facts, tags)
     content = _ENCRYPTED if facts is None else f"{counted(facts.keys, 'key')} at revision {facts.revision}"
     return [
         ("Backup", manifest.id),
@@ -137,7 +139,7 @@ def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str]
     ]
     if manifest.parent is not None:
         rows.append(("Continues", f"{manifest.parent.lineage}-{manifest.parent.sequence}"))
-    words = all_tags(facts, tags)
+    words = all_tags(manifest, facts, tags)
     if words:
         rows.append(("Tags", ", ".join(words)))
     if facts is None:

@@ -12,7 +12,7 @@ from datetime import datetime
 
 from backstay.policy.retention.last_readable import last_readable
 from backstay.policy.retention.points import Point, corrected_times, families, grouped
-from backstay.policy.retention.policy import Count, Policy
+from backstay.policy.retention.policy import EXTRA_KEPT, Count, Policy
 
 HELD = "held"
 PINNED = "in use by a restore"
@@ -27,12 +27,14 @@ OLDEST = "the oldest, until backups cover the whole time of the policy"
 NOT_COPIED = "no other repository has it"
 UNCOMPARED = "no later backup was compared with it"
 READABLE = "later backups lack a key or a file"
+EXTRA = "an extra backup, which stays for seven days"
 LATER = "deleted later: at most a fifth of all backups at once"
 
 _PROTECTIONS = {
     HELD: "held",
     UNCOMPARED: "not compared",
     READABLE: "last good",
+    EXTRA: "extra",
     PINNED: "in use",
     FUTURE: "future date",
     NOT_COPIED: "only copy",
@@ -47,6 +49,8 @@ _SAFEGUARDS = {
     MINIMUM_SPAN: "minimum span",
 }
 _MOST_WORDS = 3
+_ALSO_FOR_EXTRA = (WITHIN, BEFORE_WINDOW, LINEAGE)
+"""These reasons keep an extra backup for longer: it may have taken over a part of the archive, or have the last data."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +64,8 @@ class Kept:
     pinned: Collection[str] = ()
     copied: Collection[str] | None = None
     uncompared: Collection[str] = ()
+    extra: Collection[str] = ()
+    """The extra backups, also those that only a tag calls so."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +89,7 @@ class Decision:
 
 def fading_points(decision: Decision) -> tuple[Point, ...]:
     """The points that are kept without their history: they are older than `Policy.all_within`, and no hold or restore needs it."""
-    with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED, UNCOMPARED}
+    with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED, UNCOMPARED, EXTRA}
     return tuple(point for point in decision.keep if not with_history & set(decision.reasons[point.id]))
 
 
@@ -126,16 +132,10 @@ def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | 
         if times[backup.id] > now:
             reasons[backup.id].append(FUTURE)
     for past in grouped((point for point in ordered if times[point.id] <= now), lambda point: point.cluster).values():
-        for name in last_readable({point.id: point.assessment for point in past}):
-            reasons[name].append(READABLE)
-        originals = [point for point in past if point.may_displace]
-        if originals:
-            _decide_cluster(originals, times, policy, reasons)
-        if len(originals) < len(past):
-            together: dict[str, list[str]] = {
-                point.id: [] if point.may_displace else reasons[point.id] for point in past
-            }
-            _decide_cluster(past, times, policy, together)
+        extra = {point.id for point in past if point.is_extra or point.id in kept.extra}
+        _decide_regular([point for point in past if point.id not in extra], times, policy, reasons)
+        if extra:
+            _decide_extra(past, extra, times, policy, reasons)
     for name in kept.uncompared:
         if name in reasons and WITHIN not in reasons[name]:  # a recent backup may still be waiting for its successor
             reasons[name].append(UNCOMPARED)
@@ -143,6 +143,43 @@ def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | 
         for name in (name for name, found in reasons.items() if not found and name not in kept.copied):
             reasons[name].append(NOT_COPIED)
     return Decision(ordered, times, {name: tuple(dict.fromkeys(found)) for name, found in reasons.items()})
+
+
+def _decide_regular(
+    past: Sequence[Point], times: Mapping[str, datetime], policy: Policy, reasons: Mapping[str, list[str]]
+) -> None:
+    for name in last_readable({point.id: point.assessment for point in past}):
+        reasons[name].append(READABLE)
+    originals = [point for point in past if point.may_displace]
+    if originals:
+        _decide_cluster(originals, times, policy, reasons)
+    if len(originals) < len(past):
+        together = {point.id: [] if point.may_displace else reasons[point.id] for point in past}
+        _decide_cluster(past, times, policy, together)
+
+
+def _decide_extra(
+    past: Sequence[Point],
+    extra: Collection[str],
+    times: Mapping[str, datetime],
+    policy: Policy,
+    reasons: Mapping[str, list[str]],
+) -> None:
+    """Add the reasons of the `extra` backups.
+
+    Any writer can tag an old backup. So a tag never takes a reason away, or a thief could make the monthly backups expire.
+    """
+    as_regular: dict[str, list[str]] = {point.id: [] for point in past}
+    _decide_regular(past, times, policy, as_regular)
+    without_tags: dict[str, list[str]] = {point.id: [] for point in past}
+    _decide_regular([point for point in past if not point.is_extra], times, policy, without_tags)
+    for point in past:
+        if point.id in extra and times[point.id] >= times[past[-1].id] - EXTRA_KEPT:
+            reasons[point.id].append(EXTRA)
+        if point.is_extra:
+            reasons[point.id].extend(reason for reason in as_regular[point.id] if reason in _ALSO_FOR_EXTRA)
+        elif not reasons[point.id] or point.id in extra:
+            reasons[point.id].extend(without_tags[point.id])
 
 
 def _decide_cluster(

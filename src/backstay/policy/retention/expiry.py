@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
-from backstay.policy.retention.decide import LINEAGE, OLDEST, WITHIN, Decision
-from backstay.policy.retention.policy import Policy
+from backstay.policy.retention.decide import EXTRA, LINEAGE, OLDEST, WITHIN, Decision
+from backstay.policy.retention.policy import EXTRA_KEPT, Policy
 
 
 def kept_until(decision: Decision, policy: Policy) -> Mapping[str, datetime]:
@@ -22,6 +22,8 @@ def kept_until(decision: Decision, policy: Policy) -> Mapping[str, datetime]:
 
 
 def _ends(time: datetime, newest: datetime, reasons: Sequence[str], policy: Policy) -> Iterator[datetime]:
+    if EXTRA in reasons:
+        yield time + EXTRA_KEPT
     if WITHIN in reasons:
         yield time + policy.all_within
     if LINEAGE in reasons and time < newest:

@@ -35,6 +35,8 @@ class Point:
     parent: str = ""
     replaces_in: str = ""
     assessment: Assessment = NOT_ASSESSED
+    is_extra: bool = False
+    """Whether its own manifest calls it an extra backup."""
 
     @property
     def may_displace(self) -> bool:

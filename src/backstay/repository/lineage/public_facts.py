@@ -20,6 +20,8 @@ class PublicFacts(NamedTuple):
 
     comparison: Comparison | None = None
     assessment: Assessment = NOT_ASSESSED
+    extra: bool = False
+    """Whether it is an extra backup. Ask `extra_backups`, which also knows those of format 1."""
 
 
 NO_FACTS = PublicFacts()

@@ -83,6 +83,8 @@ class Entry:
     """Of a backup: how many of its keys count for `max_key_loss`."""
     revision: int | None = None
     """Of a backup: etcd's revision. It shows a host without a key or a memory that etcd has gone back."""
+    extra: bool = False
+    """Of a backup: whether it is an extra one."""
     made: datetime | None = None
     """Of a deletion: the time of the deleted backup."""
     restored: datetime | None = None

@@ -47,6 +47,7 @@ def record_backup(
         previous=previous if isinstance(previous, datetime) else None,
         keys=keys,
         revision=None if backup.assessment.is_stale else revision,
+        extra=backup.public.extra,
     )
     record(repository, backup.cluster, [*others, entry], key)
 

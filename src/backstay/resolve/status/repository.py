@@ -16,6 +16,7 @@ from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.notes.verification_results import read_facts
 from backstay.repository.points.damage import damaged_points
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.resolve.repositories import Access, opened_repository, state_of
@@ -54,9 +55,10 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         breaks = {name: tuple(hold_findings(repository, location, name, host.deletion_after)) for name in names}
         damaged = damaged_points(repository, catalogue.points)
         remembered = {name: host.last_backups(name).read() for name in names}
+        extra = extra_backups(repository, catalogue.points)
         states = {
             name: with_comparisons(
-                copy_state_of(own, facts, now), repository, catalogue, location, name, remembered[name]
+                copy_state_of(own, facts, now, extra), repository, catalogue, location, name, remembered[name]
             )
             for name, own in points.items()
         }

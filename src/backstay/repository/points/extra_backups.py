@@ -1,0 +1,29 @@
+"""Extra backups: those that save etcd's history after an accident, outside the schedule (decision 0099).
+
+In format 2, the manifest says that a backup is one. Format 1 has no such field, so the backup gets an ordinary tag.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backstay.repository.document_fields import FORMAT_1
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.tags import read_tags
+from backstay.repository.repository import Repository
+
+EXTRA_TAG = "extra-backup"
+
+
+def extra_backups(repository: Repository, points: Sequence[Manifest]) -> frozenset[str]:
+    """The ids of the extra backups among `points`. It needs no key. Raises the errors of the storage."""
+    extra = {point.id for point in points if point.public.extra}
+    of_format_1 = {point.id for point in points if point.format == FORMAT_1}
+    if of_format_1:
+        extra |= of_format_1 & tagged_as_extra(repository)
+    return frozenset(extra)
+
+
+def tagged_as_extra(repository: Repository) -> frozenset[str]:
+    """The ids of the backups with the tag, which counts only for those of format 1."""
+    return frozenset(point for tag in read_tags(repository) if tag.text == EXTRA_TAG for point in tag.points)
