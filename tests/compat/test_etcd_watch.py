@@ -13,6 +13,7 @@ import pytest
 
 from backstay import errors
 from backstay.host import LocalHost
+from backstay.recover.peers import accepts
 from tests.support.backups.protected_host import ProtectedHost
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane
@@ -73,6 +74,8 @@ def test_a_run_without_work_looks_only_when_it_is_time_and_adds_nothing_to_etcds
 def test_neither_a_defect_of_the_watch_nor_its_unsent_alert_fails_the_run(host: ProtectedHost) -> None:
     with mock.patch(GATHER, side_effect=ZeroDivisionError):
         assert alerts_of_run(host) == ""
+    host.run("status")
+    assert "ETCD: etcd could not be examined" in host.out
     host.environment["BACKSTAY_ALERT"] = "/bin/false"
     with with_little_room():
         alerts_of_run(host)
@@ -97,3 +100,29 @@ def test_one_setting_ends_the_watch_and_its_alert(host: ProtectedHost) -> None:
         assert "no longer reports" in alerts_of_run(host)
     gather.assert_not_called()
     assert "backstay_etcd" not in (host.place / "metrics").read_text()
+
+
+def test_status_begins_with_a_dead_etcd_before_its_alert_is_due(host: ProtectedHost) -> None:
+    before = host.run("status")
+    (host.plane.manifests / "etcd.yaml").unlink()
+    host.plane.wait_for(lambda: not accepts(host.plane.endpoint), "etcd does not stop")
+    (host.place / "state/clusters/payments/etcd-alert").unlink()
+    assert alerts_of_run(host, "--once") == ""
+    assert "backstay_etcd_trouble" not in (host.place / "metrics").read_text()
+    assert host.run("status") == before
+    assert host.out.startswith("ETCD: A member of etcd does not answer")
+
+
+def test_status_shows_an_undelivered_alert_until_a_message_arrives(host: ProtectedHost) -> None:
+    before = host.run("status")
+    host.environment["BACKSTAY_ALERT"] = f"/bin/ls {host.place}/works"
+    with with_little_room():
+        alerts_of_run(host)
+    alerts_of_run(host)
+    assert host.run("status") == before
+    assert "ALERTS FAIL" in host.out
+    assert not host.out.startswith("OK")
+    (host.place / "works").touch()
+    assert host.run("config", "check", "--test-alert") == 0
+    host.run("status")
+    assert "ALERTS FAIL" not in host.out

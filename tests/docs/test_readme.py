@@ -44,11 +44,12 @@ def as_root(root: Path) -> dict[str, str]:
 
 
 def arguments(line: str, root: Path) -> list[str]:
-    """A program takes the place of the mail address."""
+    """A program takes the place of the web hook."""
     receiver = root / "tell"
     receiver.write_text(f"#!/bin/sh\n/bin/cat >>{root}/alerts\n")
     receiver.chmod(0o755)
-    return [str(receiver) if word.endswith("@example.com") else word for word in Call(line, ()).arguments(root)]
+    words = Call(line.replace("https://ntfy.sh/YOUR-TOPIC", "receiver"), ()).arguments(root)
+    return [str(receiver) if word == "receiver" else word for word in words]
 
 
 def test_the_steps_are_those_of_the_help_and_the_demo_is_on_the_first_screen() -> None:

@@ -5,7 +5,7 @@ Each tone has a colour and a sign in the style sheet. What was not seen is unkno
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 from enum import StrEnum
 from typing import NamedTuple
@@ -16,6 +16,7 @@ from backstay.console.backup_summary import Headline
 from backstay.console.member_summary import member_row, members_heading
 from backstay.errors import BackstayError
 from backstay.errors.findings import Severity, worst
+from backstay.errors.suggest import OWN, suggest
 from backstay.history.events import Event
 from backstay.sources.live_members import MemberHealth
 
@@ -63,9 +64,10 @@ def etcd_verdict(members: Sequence[MemberHealth] | BackstayError | None, status:
     if status is None or status.etcd is None:
         return found
     summary = _capitalized(status.etcd.summary(status.now))
-    problems = [": ".join(filter(None, (one.evidence, one.remedy))) for one in status.etcd.problems]
+    problems = [": ".join(filter(None, (one.evidence, one.remedy))) for one in status.etcd.seen]
     if problems and found.tone in (Tone.GOOD, Tone.UNKNOWN):
-        return Verdict(Tone.WARNING, summary, problems)
+        is_down = status.etcd.has_outage and found.tone is Tone.UNKNOWN
+        return Verdict(Tone.BAD if is_down else Tone.WARNING, summary, problems)
     return found._replace(details=[summary] if found.tone in (Tone.GOOD, Tone.UNKNOWN) else problems)
 
 
@@ -90,6 +92,16 @@ def notice(event: Event, backups: Sequence[Backup], now: datetime) -> Notice:
     else:
         title, details, tone = event.what(), f"It happened {event.when(now)}. {event.protection(now)}", Tone.BAD
     return Notice(title=_capitalized(title), details=details, steps=event.steps(), between=between, tone=tone)
+
+
+def undelivered_notices(status: ClusterStatus | None) -> Iterator[Notice]:
+    """A notice for each receiver that did not get its last alert."""
+    if status is None:
+        return
+    steps = [("Try again", suggest(OWN, "sudo backstay config check --test-alert"))]
+    for alert in status.undelivered:
+        details = f"{_capitalized(alert.sentence(status.now))}."
+        yield Notice(title="Alerts are not delivered", details=details, steps=steps, between={}, tone=Tone.WARNING)
 
 
 def _capitalized(sentence: str) -> str:

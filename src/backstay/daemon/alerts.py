@@ -41,6 +41,7 @@ from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Trouble
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import RUN_KILLED, UNIT_FAILED
+from backstay.backups.agent.undelivered_alerts import note_delivered, note_undelivered
 from backstay.backups.archive.status_files import present_problems
 from backstay.config.model import Configuration
 from backstay.durable import LocalDisk
@@ -79,18 +80,20 @@ def _receiver(said: str) -> Receiver:
         ) from problem
 
 
-def send_test(receiver: Receiver, cluster: str, environment: Mapping[str, str], reporter: Reporter) -> bool:
+def send_test(receiver: Receiver, cluster: str, access: Access, reporter: Reporter) -> bool:
     """Send a test message. Returns whether it was sent."""
     text = f"This is a test. From now on you are told when backups of {cluster} fail, and when they work again.\n"
     try:
         send(
             receiver,
             Message(cluster=cluster, state="test", subject=f"A test of the alerts about {cluster}", text=text),
-            environment,
+            access.environment,
         )
     except errors.BackstayError as problem:
         reporter.warn(str(problem), code=problem.kind.code)
+        note_undelivered(access.state_directory, receiver, problem.why, SystemClock().now())
         return False
+    note_delivered(access.state_directory, receiver)
     reporter.note(f"a test alert was sent to {receiver}")
     return True
 
@@ -262,11 +265,15 @@ class Alerts:
                 continue
             try:
                 with typed_in(self._shell):
-                    was_due |= alarm.tell(
+                    is_sent = alarm.tell(
                         trouble, now, self._environment, is_alone=self._is_alone(), sent_elsewhere=self.sent_elsewhere
                     )
             except errors.BackstayError as problem:
                 self._warn(receiver, problem)
+                was_due = True
+                continue
+            if is_sent and receiver is not None:
+                note_delivered(self._state, receiver)
                 was_due = True
         return was_due
 
@@ -312,10 +319,13 @@ class Alerts:
             try:
                 if receiver not in self._failed:
                     send(receiver, message, self._environment)
+                    note_delivered(self._state, receiver)
             except errors.BackstayError as problem:
                 self._warn(receiver, problem)
 
     def _warn(self, receiver: Receiver | None, problem: errors.BackstayError) -> None:
         self._reporter.warn(str(problem), code=problem.kind.code)
+        if receiver is not None and problem.kind is errors.ALERT_UNSENT:
+            note_undelivered(self._state, receiver, problem.why, SystemClock().now())
         self._failed.add(receiver)
         self.status = ExitStatus.WARNINGS

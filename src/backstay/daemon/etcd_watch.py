@@ -8,8 +8,8 @@ from __future__ import annotations
 import contextlib
 import json
 import logging
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -50,7 +50,7 @@ class EtcdWatch:
         """Look if it is time. `is_outage_told`: a failed backup has already said that etcd does not answer."""
         last = read_etcd_health(self.state, self.cluster.name)
         told = last.problems if last is not None else ()
-        interval = INTERVAL_IN_TROUBLE if told else INTERVAL
+        interval = INTERVAL_IN_TROUBLE if last is not None and (told or last.has_outage) else INTERVAL
         if not self.cluster.watch:
             self.alerts.tell(ETCD, Trouble() if told else None)
         elif at_once or last is None or not timedelta() <= self.clock.now() - last.checked < interval:
@@ -59,6 +59,7 @@ class EtcdWatch:
             )
             if isinstance(found, errors.BackstayError):
                 _log.info("etcd could not be examined: %s", found)
+                self.alerts.tell(ETCD, Trouble(told, pending=(_failed_look(found),)))
             elif found is not None:
                 self.alerts.tell(ETCD, found)
 
@@ -80,9 +81,10 @@ class EtcdWatch:
             if not self._take_hourly_turn(paths.unsaved_etcd_history):
                 return None
         left_out = {MEMBER_UNREACHABLE.code} - {problem.code for problem in told} if is_outage_told else set()
-        codes = {finding.code for finding in outcome.findings} - left_out
-        found = (_problem_of([finding for finding in outcome.findings if finding.code == code]) for code in codes)
-        return Trouble.of((*found, *(problem for problem in told if problem.code in outcome.undecided)))
+        due = (problem for problem in _problems_of(outcome.findings) if problem.code not in left_out)
+        trouble = Trouble.of((*due, *(problem for problem in told if problem.code in outcome.undecided)))
+        seen = _problems_of((*outcome.findings, *outcome.pending))
+        return replace(trouble, pending=tuple(problem for problem in seen if problem.code not in trouble.codes))
 
     def _take_hourly_turn(self, mark: Path) -> bool:
         """On a full disk, no run can note that the alert was sent, so each would repeat it. An empty file needs no space."""
@@ -93,9 +95,16 @@ class EtcdWatch:
         return True
 
 
-def _problem_of(alike: list[Finding]) -> Problem:
+def _failed_look(error: errors.BackstayError) -> Problem:
+    """The look before this one must not pass for the present state."""
+    why = f"it took over {DEADLINE_SECONDS:g} seconds" if isinstance(error, errors.CopyLate) else str(error)
+    return Problem(code="checks-unfinished", evidence=f"etcd could not be examined: {why}")
+
+
+def _problems_of(findings: Sequence[Finding]) -> Iterator[Problem]:
     """One problem for all findings of a kind: the certificates of a host usually end on the same day."""
-    first, *others = alike
-    more = f"; and {len(others)} more" if others else ""
-    evidence = f"{catalogue()[first.code].headline} ({first.sentence}{more})"
-    return Problem(code=first.code, evidence=evidence, remedy=first.remedy)
+    for code in dict.fromkeys(finding.code for finding in findings):
+        first, *others = (finding for finding in findings if finding.code == code)
+        more = f"; and {len(others)} more" if others else ""
+        evidence = f"{catalogue()[code].headline} ({first.sentence}{more})"
+        yield Problem(code=code, evidence=evidence, remedy=first.remedy)

@@ -47,18 +47,24 @@ class Outcome(NamedTuple):
     findings: tuple[Finding, ...]
     undecided: frozenset[str]
     history: WatchHistory
+    pending: tuple[Finding, ...]
+    """The findings that have not lasted long enough for an alert."""
 
 
 def judge(facts: Facts, history: WatchHistory) -> Outcome:
     """The outcome of one look, after the looks in `history`."""
     now, sample = facts.now.timestamp(), facts.sample
-    findings, sightings = [], {}
+    findings = []
+    pending = []
+    sightings = {}
     for finding, patience in _troubles(facts):
         key = f"{finding.code} {finding.subject}"
         first = min(now, history.sightings[key].first) if key in history.sightings else now
         sightings[key] = Sighting(first=first, last=now, free_bytes=_room(finding.code, sample))
         if now - first >= patience:
             findings.append(finding)
+        else:
+            pending.append(finding)
     settling = dict(_settling(history, sample))
     undecided = {key.partition(" ")[0] for key in (*settling, *sightings)}
     if facts.live is None or not facts.live.statuses:
@@ -67,6 +73,7 @@ def judge(facts: Facts, history: WatchHistory) -> Outcome:
         findings=tuple(sorted(findings, key=lambda finding: -finding.severity)),
         undecided=frozenset(undecided - {finding.code for finding in findings}),
         history=WatchHistory(samples=with_sample(history.samples, sample), sightings=settling | sightings),
+        pending=tuple(pending),
     )
 
 

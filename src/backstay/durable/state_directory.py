@@ -60,6 +60,11 @@ class StateDirectory:
         return self.path / "clusters"
 
     @property
+    def undelivered_alerts(self) -> Path:
+        """A file for each receiver that did not get its last message."""
+        return self.path / "undelivered"
+
+    @property
     def maintainer(self) -> Path:
         """A second state directory for the keys of a maintainer, which the agent's unit may not read."""
         return self.path / "maintainer"

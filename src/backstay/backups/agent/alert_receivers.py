@@ -11,6 +11,7 @@ An address may contain a secret, so messages name only its host.
 
 from __future__ import annotations
 
+import hashlib
 import re
 import shlex
 from enum import Enum
@@ -58,6 +59,11 @@ class Receiver:
     server: str = ""
     sender: str = ""
     service: Service = Service.CHAT
+
+    @property
+    def digest(self) -> str:
+        """Names its files in the state directory, without showing its address."""
+        return hashlib.sha256(repr((self.mail, self.hook, self.command)).encode()).hexdigest()[:16]
 
     def __str__(self) -> str:
         return self.mail or urlsplit(self.hook).hostname or " ".join(self.command[:1])

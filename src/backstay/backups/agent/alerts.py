@@ -8,7 +8,6 @@ thing again.
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import json
 import logging
 import socket
@@ -182,8 +181,7 @@ def alert_file(state: Path, cluster: str, topic: Topic) -> Path:
 
 def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiver) -> Path:
     """The file of a topic for a receiver after the first. Each has its own, so that a retry goes only to the one that failed."""
-    digest = hashlib.sha256(repr((receiver.mail, receiver.hook, receiver.command)).encode()).hexdigest()
-    return _topic_file(StateDirectory(state).cluster(cluster).further_receiver(digest[:16]), topic)
+    return _topic_file(StateDirectory(state).cluster(cluster).further_receiver(receiver.digest), topic)
 
 
 def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Problem]:
@@ -194,7 +192,9 @@ def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Pr
 def read_etcd_health(state: Path, cluster: str) -> EtcdHealth | None:
     """None if no run on this host has looked at the etcd of `cluster`."""
     last = read_alert(alert_file(state, cluster, ETCD))
-    return EtcdHealth(checked=last.checked, problems=last.present.problems) if last.checked is not None else None
+    if last.checked is None:
+        return None
+    return EtcdHealth(checked=last.checked, problems=last.present.problems, pending=last.present.pending)
 
 
 def sent_alerts(state: Path, cluster: str) -> list[str]:
@@ -284,7 +284,8 @@ class Alarm:
         value = {
             "codes": state.codes,
             "sent_elsewhere": state.is_sent_elsewhere,
-            "trouble": [{**to_json(one), "remedy": encode_advice(one.remedy)} for one in state.present.problems],
+            "trouble": list(map(_encode_problem, state.present.problems)),
+            "pending": list(map(_encode_problem, state.present.pending)),
             **{name: time.isoformat() for name, time in times.items() if time is not None},
         }
         rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
@@ -309,13 +310,17 @@ def read_alert(file: Path) -> LastAlert:
         return LastAlert(
             codes=codes,
             time=time,
-            present=Trouble.of(problems),
+            present=replace(Trouble.of(problems), pending=tuple(map(_decode_problem, stored.get("pending", ())))),
             since=since,
             checked=checked,
             is_sent_elsewhere=bool(stored.get("sent_elsewhere")),
         )
     except (OSError, ValueError, TypeError, KeyError, AttributeError):
         return LastAlert()
+
+
+def _encode_problem(problem: Problem) -> dict[str, Any]:
+    return {**to_json(problem), "remedy": encode_advice(problem.remedy)}
 
 
 def _decode_problem(fields: Mapping[str, Any]) -> Problem:

@@ -10,18 +10,30 @@ from backstay.text.plural import counted
 from backstay.text.times import age_text
 
 _BELIEVED_FOR = timedelta(minutes=30)
+_OUTAGES = frozenset({"member-unreachable", "no-leader", "alarm-nospace", "alarm-corrupt"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdHealth:
-    """The `problems` about which an alert is open, and the time of the last look."""
+    """What the last look has found. An alert is open about the `problems`; those that are `pending` must last longer first."""
 
     checked: datetime
     problems: tuple[Problem, ...]
+    pending: tuple[Problem, ...] = ()
+
+    @property
+    def seen(self) -> list[Problem]:
+        """All problems, an outage first. Only the alert waits, never the fact."""
+        return sorted((*self.problems, *self.pending), key=lambda problem: problem.code not in _OUTAGES)
+
+    @property
+    def has_outage(self) -> bool:
+        """Whether a member did not answer, or accepted no writes."""
+        return any(problem.code in _OUTAGES for problem in self.seen)
 
     def summary(self, now: datetime) -> str:
-        """One line for people. A member may have been away for a few minutes, so this claims no more than "no alert"."""
+        """One line for people."""
         age = max(now - self.checked, timedelta())
-        if self.problems:
-            return f"{counted(len(self.problems), 'problem')}, checked {age_text(age)} ago"
-        return f"{'no alert' if age <= _BELIEVED_FOR else 'unknown'}, checked {age_text(age)} ago"
+        if self.seen:
+            return f"{counted(len(self.seen), 'problem')}, checked {age_text(age)} ago"
+        return f"{'no problem' if age <= _BELIEVED_FOR else 'unknown'}, checked {age_text(age)} ago"

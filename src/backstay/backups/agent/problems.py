@@ -61,6 +61,8 @@ class Trouble:
     unchecked: tuple[str, ...] = ()
     remarks: tuple[str, ...] = field(default=(), compare=False)
     """What the message about the end of the trouble must add."""
+    pending: tuple[Problem, ...] = ()
+    """Further problems, which have not lasted long enough for an alert."""
 
     @classmethod
     def of(cls, problems: Iterable[Problem], unchecked: Iterable[str] = ()) -> Trouble:
@@ -80,4 +82,4 @@ class Trouble:
     def after(self, before: Trouble) -> Trouble:
         """This trouble, and the earlier problems of the copies that nobody has checked since."""
         earlier = (problem for problem in before.problems if problem.copy in self.unchecked)
-        return replace(Trouble.of((*self.problems, *earlier)), remarks=self.remarks)
+        return replace(Trouble.of((*self.problems, *earlier)), remarks=self.remarks, pending=self.pending)

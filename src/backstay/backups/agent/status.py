@@ -19,6 +19,7 @@ from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.last_assessments import assessment_findings, describe_newest
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
+from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
 from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, declare
@@ -308,6 +309,7 @@ class ClusterStatus:
     """None unless this host watches the etcd of the cluster."""
     has_alert: bool | None = None
     """Whether somebody is told when its backups fail. None without a configuration."""
+    undelivered: tuple[UndeliveredAlert, ...] = ()
 
     @property
     def label(self) -> str:

@@ -44,8 +44,35 @@ _PHRASES = {
 }
 
 
+def needs_attention(status: ClusterStatus) -> bool:
+    """Whether anything is wrong with the backups, etcd or the alerts. Only the backups decide the exit status."""
+    return bool(status.troubles or beside_backups(status))
+
+
+def has_outage(status: ClusterStatus) -> bool:
+    """Whether a member of etcd did not answer at the last look, or accepted no writes."""
+    return status.etcd is not None and status.etcd.has_outage
+
+
+def overall_summary(status: ClusterStatus) -> str:
+    """The most urgent trouble of the backups, and what else is wrong; empty if all is well."""
+    return "; ".join(filter(None, (summary(status), beside_backups(status))))
+
+
+def beside_backups(status: ClusterStatus) -> str:
+    """What is wrong with etcd and the alerts; empty if nothing is."""
+    phrases = []
+    if has_outage(status):
+        phrases.append("a member of etcd does not serve")
+    elif status.etcd is not None and status.etcd.seen:
+        phrases.append("etcd needs attention")
+    if status.undelivered:
+        phrases.append("alerts are not delivered")
+    return " and ".join(phrases)
+
+
 def summary(status: ClusterStatus) -> str:
-    """The most urgent trouble; empty if there is none."""
+    """The most urgent trouble of the backups; empty if there is none."""
     if not status.troubles:
         return ""
     worst = status.troubles[0]
@@ -83,4 +110,9 @@ def headline(troubled: int, clusters: int) -> str:
 
 def worst_first(clusters: Sequence[ClusterStatus]) -> list[ClusterStatus]:
     """The order of every list of clusters."""
-    return sorted(clusters, key=lambda cluster: cluster.sort_key)
+    return sorted(clusters, key=urgency)
+
+
+def urgency(status: ClusterStatus) -> tuple[object, ...]:
+    """The key that sorts an outage first, and then the worst backups."""
+    return not has_outage(status), not needs_attention(status), status.sort_key

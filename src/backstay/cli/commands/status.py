@@ -8,6 +8,7 @@ import click
 
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.etcd_health import EtcdHealth
+from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.status import ClusterStatus, CopyStatus, worst_status
 from backstay.backups.agent.status_summary import worst_first
 from backstay.cli.options.repository import RepositoryCall, repository_command
@@ -60,7 +61,8 @@ def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | No
 
     The command reads the repositories, so it works on any host that reaches them. The exit status is that of the worst
     problem: 6 for a forged or replaced repository, 4 for a failed verification, 5 for a missed RPO or RTO or no backup at all,
-    8 if no repository answers, and 3 for smaller problems.
+    8 if no repository answers, and 3 for smaller problems. Problems of etcd itself and undelivered alerts are shown, but do not
+    change the exit status.
 
     `backstay report` shows the past.
 
@@ -116,6 +118,9 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         "findings": findings_plain(cluster.findings),
         "etcd": None if cluster.etcd is None else _etcd_plain(cluster.etcd),
         "has_alert": cluster.has_alert,
+        "undelivered_alerts": [
+            {"receiver": one.receiver, "time": time_plain(one.time), "why": one.why} for one in cluster.undelivered
+        ],
         "exit_status": int(cluster.exit_status),
     }
 
@@ -136,10 +141,13 @@ def verified_plain(verified: Verified | None) -> dict[str, Plain] | None:
 def _etcd_plain(health: EtcdHealth) -> dict[str, Plain]:
     return {
         "checked": time_plain(health.checked),
-        "problems": [
-            {"code": one.code, "evidence": one.evidence, "remedy": str(one.remedy)} for one in health.problems
-        ],
+        "problems": list(map(_problem_plain, health.problems)),
+        "pending": list(map(_problem_plain, health.pending)),
     }
+
+
+def _problem_plain(problem: Problem) -> Plain:
+    return {"code": problem.code, "evidence": problem.evidence, "remedy": str(problem.remedy)}
 
 
 def _copy_plain(copy: CopyStatus) -> dict[str, Plain]:

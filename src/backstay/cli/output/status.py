@@ -5,10 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
+from backstay import errors
 from backstay.backups.agent.alert_receivers import NO_ALERT
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
-from backstay.backups.agent.status_summary import headline, retirement_text, summary, worst_first
+from backstay.backups.agent.status_summary import (
+    beside_backups,
+    has_outage,
+    headline,
+    needs_attention,
+    overall_summary,
+    retirement_text,
+    worst_first,
+)
 from backstay.cli.output.backups import level_text
 from backstay.cli.output.events import event_text
 from backstay.cli.output.findings import findings_table
@@ -34,6 +43,7 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
         of_etcd = (f"{cluster.label}: {line}" for cluster in ordered for line in list(_etcd_lines(cluster))[:1])
         silent = [cluster.label for cluster in ordered if cluster.has_alert is False and cluster.retired is None]
         of_alerts = [f"Alerts of {counted(len(silent), 'cluster')}: {NO_ALERT}"] if silent else []
+        of_alerts += dict.fromkeys(line for cluster in ordered for line in _undelivered_lines(cluster))
         return "\n\n".join((_overview(ordered), *(paragraph(printable(line)) for line in (*of_etcd, *of_alerts))))
     return "\n\n".join(_cluster_text(cluster, verbose=verbose) for cluster in ordered) or "No backups yet."
 
@@ -50,13 +60,13 @@ def _label(problem: Finding) -> str:
 
 def _overview(clusters: Sequence[ClusterStatus]) -> str:
     """A terminal gets the clusters with a trouble, and a pipe gets all."""
-    troubled = [cluster for cluster in clusters if cluster.troubles]
+    troubled = [cluster for cluster in clusters if needs_attention(cluster)]
     verdict = f"{headline(len(troubled), len(clusters))}."
     if not is_screen():
         return f"{verdict}\n\n{_whole_table(clusters)}\n\n{details_hint(clusters)}"
     if not troubled:
         return verdict
-    rows = [(cluster.label, _age(cluster), summary(cluster)) for cluster in troubled]
+    rows = [(cluster.label, _age(cluster), overall_summary(cluster)) for cluster in troubled]
     others = len(clusters) - len(troubled)
     rest = f"\n{counted(others, 'other is', 'others are')} OK." if others else ""
     return f"{verdict}\n\n{columns(('CLUSTER', 'LAST BACKUP', 'PROBLEM'), rows)}{rest}"
@@ -74,7 +84,7 @@ def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
             "-" if cluster.newest is None else time_cell(cluster.newest),
             next(
                 map(str, joined(cluster.troubles, cluster.now)),
-                retirement_text(cluster.retired, cluster.now) if cluster.retired else "OK",
+                retirement_text(cluster.retired, cluster.now) if cluster.retired else beside_backups(cluster) or "OK",
             ),
         )
         for cluster in clusters
@@ -86,9 +96,8 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     problems = one_per_event(cluster.troubles)
     ended = [event for event in cluster.events if event.is_over and event.is_news(cluster.now)]
     parts = [
-        "\n".join(_problems(cluster, problems)) or "\n".join(paragraph(printable(line)) for line in _verdict(cluster)),
+        *_verdicts(cluster, problems),
         *(event_text(event, cluster.now) for event in ended),
-        "\n".join(paragraph(printable(line)) for line in _etcd_lines(cluster)),
         pairs(list(_facts(cluster))),
         columns(_HEADER, [_row(copy, verbose=verbose) for copy in cluster.copies]),
     ]
@@ -101,6 +110,20 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     elif notes := len(cluster.findings) - len(cluster.troubles):
         parts.append(f"-v shows {counted(notes, 'note')} on how to make the backups safer.")
     return "\n\n".join(filter(None, parts))
+
+
+def _verdicts(cluster: ClusterStatus, problems: Sequence[Finding | Event]) -> Sequence[str]:
+    """The paragraphs about the backups, etcd and the alerts, the worst first. An outage also explains a failed backup."""
+    etcd = _paragraphs(_etcd_lines(cluster))
+    alerts = _paragraphs(_undelivered_lines(cluster))
+    if not problems:
+        return etcd, alerts, _paragraphs(_verdict(cluster))
+    backups = "\n".join(_problems(cluster, problems))
+    return (etcd, backups, alerts) if has_outage(cluster) else (backups, etcd, alerts)
+
+
+def _paragraphs(lines: Iterator[str]) -> str:
+    return "\n".join(paragraph(printable(line)) for line in lines)
 
 
 def _problems(cluster: ClusterStatus, problems: Sequence[Finding | Event]) -> Iterator[str]:
@@ -127,13 +150,23 @@ def _verdict(cluster: ClusterStatus) -> Iterator[str]:
         return
     age = age_text(max(cluster.now - cluster.newest, timedelta()))
     unchecked = " Without backstay.toml, any age counts as OK." if cluster.rpo is None else ""
-    yield f"OK: the last backup is {age} old.{unchecked}"
+    verdict = "The backups are OK" if needs_attention(cluster) else "OK"
+    yield f"{verdict}: the last backup is {age} old.{unchecked}"
 
 
 def _etcd_lines(cluster: ClusterStatus) -> Iterator[str]:
-    if cluster.etcd is not None and cluster.etcd.problems:
-        yield from (f"ETCD: {problem.evidence} [{problem.code}]" for problem in cluster.etcd.problems)
+    if cluster.etcd is not None and cluster.etcd.seen:
+        yield from (f"ETCD: {problem.evidence} [{problem.code}]" for problem in cluster.etcd.seen)
         yield f"NEXT: on a host of etcd, run `{suggest(OWN, 'sudo backstay doctor')}`"
+
+
+def _undelivered_lines(cluster: ClusterStatus) -> Iterator[str]:
+    if cluster.undelivered:
+        yield from (
+            f"ALERTS FAIL: {one.sentence(cluster.now)} [{errors.ALERT_UNSENT.code}]" for one in cluster.undelivered
+        )
+        test = suggest(OWN, "sudo backstay config check --test-alert")
+        yield f"NEXT: repair the receiver, or correct `alert` in backstay.toml; then run `{test}`"
 
 
 def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:

@@ -11,11 +11,11 @@ from typing import Any, NamedTuple
 from backstay import errors
 from backstay.backups.agent.gaps import Span
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.agent.status_summary import headline, summary, worst_first
+from backstay.backups.agent.status_summary import headline, needs_attention, overall_summary, worst_first
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Drop, failed_ids, is_only_newest_readable, largest_drop, proof, verdict
 from backstay.console.charts import Label, Timeline, marks, percent, timeline
-from backstay.console.glance import backups_tone, etcd_verdict, notice
+from backstay.console.glance import backups_tone, etcd_verdict, notice, undelivered_notices
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Output, Page, Words
 from backstay.console.site import Dataset, Site
@@ -97,11 +97,11 @@ def status_page(site: Site, statuses: Sequence[ClusterStatus], words: Words) -> 
     """The backups of all clusters as one page without links, to be kept as a file. Of several, those that are OK are folded."""
     ordered = worst_first(statuses)
     names = [status.cluster for status in ordered]
-    troubled = [status.cluster for status in ordered if status.troubles]
+    troubled = [status.cluster for status in ordered if needs_attention(status)]
     datasets = sorted(site.datasets.values(), key=lambda own: names.index(own.cluster) if own.cluster in names else 0)
     values = {
         "title": headline(len(troubled), len(names)) if len(names) > 1 else " · ".join(site.datasets),
-        "lines": [(status, summary(status)) for status in ordered],
+        "lines": [(status, overall_summary(status)) for status in ordered],
         "clusters": [
             (own.name, contents(site, own, ""), len(names) < 2 or own.cluster in troubled) for own in datasets
         ],
@@ -127,7 +127,7 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
     rows = _rows(backups[max(0, end - ROWS - 1) : end])[-ROWS:][::-1]
     rows = [row._replace(gap=gaps.get(row.backup.time)) for row in rows]
     return {
-        "notices": [notice(event, backups, now) for event in events],
+        "notices": [*(notice(event, backups, now) for event in events), *undelivered_notices(status)],
         "heading": said.sentence,
         "tone": backups_tone(status, said),
         "etcd": etcd_verdict(site.members_behind(dataset, status), status),

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.agent.status_summary import headline
+from backstay.backups.agent.status_summary import beside_backups, headline, urgency
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Headline, verdict
 from backstay.console.responses import Page
@@ -52,7 +52,7 @@ def _title(lines: Sequence[Line]) -> str:
 
 def _sort_key(line: Line) -> tuple[object, ...]:
     """The order of `backstay status`."""
-    return (not line.tasks, line.status.sort_key if line.status is not None else (), line.dataset.name)
+    return (not line.tasks, urgency(line.status) if line.status is not None else (), line.dataset.name)
 
 
 def _overview(site: Site, dataset: Dataset) -> tuple[Sequence[Backup], ClusterStatus | None]:
@@ -76,4 +76,8 @@ def _line(site: Site, dataset: Dataset) -> Line:
     except errors.BackstayError as problem:
         return Line(dataset, Headline(problem.what), None, 1)
     newest, tasks = backups[-1] if backups else None, len(status.troubles) if status is not None else 0
-    return Line(dataset, verdict(backups, status, site.clock.now()), newest, tasks, status)
+    said = verdict(backups, status, site.clock.now())
+    if status is not None and (others := beside_backups(status)):
+        said = said._replace(sentence=f"{said.sentence}; {others}")
+        tasks += 1
+    return Line(dataset, said, newest, tasks, status)

@@ -5,15 +5,16 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
-from backstay.backups.agent.alert_receivers import VARIABLE
+from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, read_receiver
 from backstay.backups.agent.alerts import read_etcd_health
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.due import plans_of
@@ -23,6 +24,7 @@ from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.status import RUN_KILLED, ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
 from backstay.backups.agent.troubles import host_problems
+from backstay.backups.agent.undelivered_alerts import read_undelivered
 from backstay.backups.archive.status_files import present_problems
 from backstay.backups.assessment.checks import changed_keys, lacking_files
 from backstay.backups.assessment.findings import KEYS_CHANGED
@@ -131,14 +133,24 @@ def cluster_status(
     )
     etcd = read_etcd_health(wiring.access.state_directory, cluster.name) if cluster.watch else None
     status = judge(cluster.name, promise, statuses, now, next_start, host)
-    return replace(status, config=wiring.config, etcd=etcd, has_alert=_has_alert(wiring.access))
+    receivers = list(_receivers(wiring.access))
+    return replace(
+        status,
+        config=wiring.config,
+        etcd=etcd if status.retired is None else None,
+        has_alert=bool(receivers) if wiring.access.configuration is not None else None,
+        undelivered=tuple(read_undelivered(wiring.access.state_directory, receivers)),
+    )
 
 
-def _has_alert(access: Access) -> bool | None:
-    """The variable may be among those that `deploy systemd` has saved for the units."""
+def _receivers(access: Access) -> Iterator[Receiver]:
+    """Who gets the alerts. The variable may be among those that `deploy systemd` has saved for the units."""
     if access.configuration is None:
-        return None
-    return bool(access.configuration.receivers or access.for_recovery(access.root).environment.get(VARIABLE))
+        return
+    variable = access.for_recovery(access.root).environment.get(VARIABLE)
+    for address in (variable,) if variable else access.configuration.receivers:
+        with contextlib.suppress(ValueError):  # an invalid address tells nobody
+            yield read_receiver(address)
 
 
 def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:

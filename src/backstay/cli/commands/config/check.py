@@ -95,17 +95,20 @@ def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterato
 
 
 def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
-    """Send a test message. Raises `USAGE` without a receiver."""
+    """Send a test message, also with the variables that were saved for the units. Raises `USAGE` without a receiver."""
     from backstay.daemon.alerts import chosen_receivers, send_test
+    from backstay.resolve.repositories import Access
 
-    receivers = chosen_receivers(configuration, call.environment)
+    access = Access.from_arguments((), call.environment).of(configuration)
+    access = access.for_recovery(access.root)
+    receivers = chosen_receivers(configuration, access.environment)
     if not receivers:
         raise errors.USAGE.error(
             "the configuration has no receiver for alerts",
             next_step='add the line alert = "ops@example.org" at the beginning of the file, above all [sections]',
         )
     clusters = ", ".join(configuration.clusters) or "no cluster"
-    were_sent = [send_test(receiver, clusters, call.environment, call.reporting) for receiver in receivers]
+    were_sent = [send_test(receiver, clusters, access, call.reporting) for receiver in receivers]
     return ExitStatus.OK if all(were_sent) else ExitStatus.WARNINGS
 
 

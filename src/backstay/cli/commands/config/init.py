@@ -224,7 +224,7 @@ def command(
         tell_shared_disk(repositories, host_root(environment), call.reporting)
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
         for receiver in receivers:
-            send_test(read_receiver(receiver), cluster or _CLUSTER, environment, call.reporting)
+            send_test(read_receiver(receiver), cluster or _CLUSTER, access, call.reporting)
     if settings.user:
         call.reporting.note(
             f"{file} does not contain the password of {settings.user}. Put it in the variable BACKSTAY_PASSWORD for the next "
