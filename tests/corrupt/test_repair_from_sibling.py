@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -13,6 +14,7 @@ from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
+from backstay.snapshot.opened import OpenedStore
 from backstay.testing import Etcd
 from tests.support.backups.sample_repository import Cluster
 from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
@@ -80,3 +82,24 @@ def test_the_replacement_takes_the_place_and_the_proof_of_the_lost_backup(cli: R
     assert uncompared_points(repository, catalogue) == {newest.id}
     cli.json("hold", "remove", "near", hold["id"], "--reason", "done")
     assert cli.json("hold", "list", "near") == []
+
+
+@pytest.mark.parametrize("command", ["repair", "admit"])
+def test_the_decrypted_backup_has_no_name_that_could_outlast_a_power_cut(
+    cli: RepositoryCli, command: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    links: list[int] = []
+    open_store = OpenedStore.__init__
+
+    def count_links(store: OpenedStore, path: Path, *arguments: Any, **options: Any) -> None:
+        links.append(path.stat().st_nlink)
+        open_store(store, path, *arguments, **options)
+
+    monkeypatch.setattr(OpenedStore, "__init__", count_links)
+    if command == "repair":
+        lose(cli, "manifests/*/*")
+        assert cli.json("repair", "near", "--yes")["transferred"]
+    else:
+        cli.state = cli.directory / "new-host"
+        cli.json("admit", "near", "--root-key", "recovery-near.txt", "--writer", "new")
+    assert set(links) == {0}

@@ -12,9 +12,8 @@ from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
 
-from backstay.backups.restore.restore import plan_restore, restore
+from backstay.backups.restore.temporary_snapshot import open_private
 from backstay.crypto.signatures import SigningKey
-from backstay.durable import LocalDisk, scratch_directory
 from backstay.errors import BackstayError, KeyUnavailable
 from backstay.history.breaks import find_break
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
@@ -35,7 +34,6 @@ from backstay.resolve.repositories import Access, opened_repository, read_root_k
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of
-from backstay.snapshot.opened import open_file
 from backstay.telemetry import Progress, Reporter, SilentReporter
 
 
@@ -55,7 +53,7 @@ def inherit_backups(
                 return ()
             access = with_kit if repository.is_sealed else access
         with opened_repository(location, access, SilentReporter()) as repository:
-            _remember_newest(repository, access, clock, progress)
+            _remember_newest(repository, access, progress)
             return release_continued(repository, access, read_root_key(kit), clock, progress)
     except BackstayError as problem:
         progress.finish()
@@ -65,7 +63,7 @@ def inherit_backups(
         progress.finish()
 
 
-def _remember_newest(repository: Repository, access: Access, clock: Clock, progress: Progress) -> None:
+def _remember_newest(repository: Repository, access: Access, progress: Progress) -> None:
     """For each configured cluster, or for the only one, unless the host remembers a backup already."""
     named = access.named
     clusters = named.configuration.clusters_of(named.entry.name) if named is not None else ()
@@ -81,7 +79,7 @@ def _remember_newest(repository: Repository, access: Access, clock: Clock, progr
         state = state_of(access, repository)
         if state.last_backups(cluster).read():
             continue
-        backup = _read(repository, newest[cluster], access.scratch(), clock, progress)
+        backup = _read(repository, newest[cluster], access.scratch(), progress)
         urls = {facts_of(repository, newest[cluster]).source.get("endpoint")}
         urls.update(url for member in backup.members for url in member.client_urls)
         is_member = any((member.name, member.peer_urls) in own for member in backup.members)
@@ -106,7 +104,7 @@ def release_continued(
     @lru_cache(maxsize=3)
     def state_in(position: int) -> Fingerprint | None:
         with suppress(KeyUnavailable, *DAMAGE):
-            return _read(repository, catalogue.points[position], access.scratch(), clock, progress).state
+            return _read(repository, catalogue.points[position], access.scratch(), progress).state
         return None
 
     released = []
@@ -126,12 +124,10 @@ def release_continued(
     return tuple(released)
 
 
-def _read(repository: Repository, point: Manifest, scratch: Path, clock: Clock, progress: Progress) -> LastBackup:
-    with reserved(repository, point), scratch_directory(scratch, in_clear=True) as directory:
+def _read(repository: Repository, point: Manifest, scratch: Path, progress: Progress) -> LastBackup:
+    with reserved(repository, point):
         reader = PointReader(repository, point)
-        plan = plan_restore(reader, directory / "newest.db")
-        restore(reader, plan, disk=LocalDisk(), clock=clock, entropy=os.urandom, progress=progress)
-        with open_file(plan.target) as store:
+        with open_private(reader, scratch, entropy=os.urandom, progress=progress).store as store:
             return LastBackup(
                 id=point.id,
                 name=point.id,

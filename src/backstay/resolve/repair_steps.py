@@ -128,7 +128,7 @@ class Repair:
             spill=self._access.scratch(),
             progress=self._progress,
         )
-        for transfer, outcome in transfer_backups(repository, self._planned.transfers, writer, self._clock):
+        for transfer, outcome in transfer_backups(repository, self._planned.transfers, writer):
             if isinstance(outcome, Manifest):
                 self.result.transferred.append(outcome)
             else:

@@ -15,9 +15,8 @@ from backstay import errors
 from backstay.backups.create.changed_records import compute
 from backstay.backups.create.create import examine
 from backstay.backups.repair.plan import RepairPlan
-from backstay.backups.restore.restore import plan_restore, restore
+from backstay.backups.restore.temporary_snapshot import open_private
 from backstay.crypto.object_encryption import ObjectClass
-from backstay.durable import LocalDisk, scratch_directory
 from backstay.formats.comparison import Comparison, Outcome
 from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -32,8 +31,6 @@ from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import carry_hold
 from backstay.repository.retention.holds import Hold, read_holds
-from backstay.runtime.clock import Clock
-from backstay.snapshot.opened import open_file
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,7 +80,7 @@ def _fits(point: Manifest, gap: ManifestRange, plan: RepairPlan) -> bool:
 
 
 def transfer_backups(
-    repository: Repository, transfers: Sequence[Transfer], writer: Writer, clock: Clock
+    repository: Repository, transfers: Sequence[Transfer], writer: Writer
 ) -> Iterator[tuple[Transfer, Manifest | errors.BackstayError]]:
     """Store each backup once. Yields the new backup, or the error: a damaged source does not stop the others."""
     previous: dict[str, WriterMemory] = {}
@@ -94,7 +91,7 @@ def transfer_backups(
             continue
         try:
             lost = _lost_id(repository, transfer)
-            committed = _transfer_backup(repository, transfer, lost, previous.get(cluster), writer, clock)
+            committed = _transfer_backup(repository, transfer, lost, previous.get(cluster), writer)
         except errors.BackstayError as problem:
             yield transfer, problem
             continue
@@ -143,36 +140,26 @@ def _held_sequences(holds: Sequence[Hold]) -> set[int]:
 
 
 def _transfer_backup(
-    repository: Repository, transfer: Transfer, lost: str, previous: WriterMemory | None, writer: Writer, clock: Clock
+    repository: Repository, transfer: Transfer, lost: str, previous: WriterMemory | None, writer: Writer
 ) -> CommittedPoint:
     """Restore one backup, and store it in `repository` after the `previous` one. Raises the errors of both steps."""
     point = PointReader(transfer.source, transfer.point)
-    with scratch_directory(writer.spill, in_clear=True) as directory:
-        file = directory / "backup.db"
-        restore(
-            point,
-            plan_restore(point, file),
-            disk=LocalDisk(),
-            clock=clock,
-            entropy=writer.entropy,
-            progress=writer.progress,
+    with open_private(point, writer.spill, entropy=writer.entropy, progress=writer.progress).store as store:
+        inspection, _ = examine(store, writer.progress, classifies=True)
+        classification, built = compute(store, inspection.classification)
+        hash_kv = inspection.hash_kv
+        assert hash_kv is not None  # the restore has computed it too
+        draft = BackupDraft(
+            cluster=transfer.point.cluster,
+            file=FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
+            hash_kv=HashFacts(hash_kv.hash, hash_kv.revision, hash_kv.compact_revision),
+            source=point.facts.source,
+            tags=point.facts.tags,
+            companions=_companions(point),
+            lineage=writer.entropy(8).hex(),
+            public=transfer.point.public._replace(comparison=Comparison(Outcome.REPLACES, lost)),
         )
-        with open_file(file) as store:
-            inspection, _ = examine(store, writer.progress, classifies=True)
-            classification, built = compute(store, inspection.classification)
-            hash_kv = inspection.hash_kv
-            assert hash_kv is not None  # the restore has computed it too
-            draft = BackupDraft(
-                cluster=transfer.point.cluster,
-                file=FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
-                hash_kv=HashFacts(hash_kv.hash, hash_kv.revision, hash_kv.compact_revision),
-                source=point.facts.source,
-                tags=point.facts.tags,
-                companions=_companions(point),
-                lineage=writer.entropy(8).hex(),
-                public=transfer.point.public._replace(comparison=Comparison(Outcome.REPLACES, lost)),
-            )
-            return back_up(repository, store, classification, draft, previous, replace(writer, now=transfer.point.time))
+        return back_up(repository, store, classification, draft, previous, replace(writer, now=transfer.point.time))
 
 
 def _companions(point: PointReader) -> CompanionsDraft | None:
