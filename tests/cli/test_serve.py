@@ -406,7 +406,7 @@ def test_the_plan_is_shown_and_nothing_changed(tmp_path: Path) -> None:
 def test_a_unit_is_printed_for_the_flags_given() -> None:
     done = backstay("serve", "--print-systemd-unit", "--data-dir", "/var/lib/my store", "-auto-tls")
     assert done.returncode == 0
-    assert f"ExecStart={sys.executable} \\\n    -m \\\n    backstay \\\n    serve " in done.stdout
+    assert f"ExecStart={sys.executable} \\\n    -P \\\n    -m \\\n    backstay \\\n    serve " in done.stdout
     assert f"WorkingDirectory={Path.cwd()}\n" in done.stdout
     assert '"--data-dir=/var/lib/my store"' in done.stdout
     assert "--auto-tls=true" in done.stdout

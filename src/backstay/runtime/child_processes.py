@@ -1,8 +1,8 @@
 """Starts other programs with a minimal environment, and backstay's own modules without importing from the current directory.
 Sends signals to a process, but never to a later process that has the same id.
 
-Every child process uses `environment_for`, except a program that the user names on the command line: it gets the user's whole
-environment.
+Every child process uses `environment_for`, except the user's own programs, such as ssh, which may need any variable.
+SECURITY.md lists them.
 """
 
 from __future__ import annotations
@@ -95,5 +95,5 @@ def program_of(arguments: Sequence[str], python: str) -> tuple[str, ...]:
     import shutil
 
     if arguments[0].endswith("__main__.py"):
-        return (python, "-m", "backstay")
+        return (python, "-P", "-m", "backstay")  # -P: root must import nothing from the unit's working directory
     return (os.path.abspath(shutil.which(arguments[0]) or arguments[0]),)

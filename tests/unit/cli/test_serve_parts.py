@@ -156,7 +156,7 @@ def test_a_unit_has_absolute_paths_for_program_and_data(tmp_path: Path, monkeypa
     (tmp_path / "backstay").touch(0o755)
     monkeypatch.chdir(tmp_path)
     assert program_of(["./backstay", "serve"], "/usr/bin/python3") == (str(tmp_path / "backstay"),)
-    assert program_of(["/x/backstay/__main__.py"], "/usr/bin/python3") == ("/usr/bin/python3", "-m", "backstay")
+    assert program_of(["/x/backstay/__main__.py"], "/bin/python3") == ("/bin/python3", "-P", "-m", "backstay")
     unit = systemd_unit(["/usr/bin/backstay"], ["serve", "--data-dir=store"], Path("/srv/50% off"))
     assert "WorkingDirectory=/srv/50%% off\n" in unit
 

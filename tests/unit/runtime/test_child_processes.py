@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ import pytest
 from backstay.runtime.child_processes import (
     environment_for,
     open_process,
+    program_of,
     python_command,
     python_environment,
     send_signal,
@@ -29,8 +31,11 @@ def test_a_child_gets_what_it_needs_and_no_secret() -> None:
     }  # fmt: skip
 
 
+@pytest.mark.parametrize(
+    "program", [python_command("backstay"), list(program_of(["__main__.py"], sys.executable))], ids=["child", "unit"]
+)
 def test_a_python_child_runs_nothing_that_lies_in_the_current_directory(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    program: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whoever could leave a file where root runs backstay had it run as root."""
     for name in ("backstay.py", "json.py", "secrets.py", "grpc.py"):
@@ -41,7 +46,7 @@ def test_a_python_child_runs_nothing_that_lies_in_the_current_directory(
     environment = python_environment()
     assert "BACKSTAY_PASSPHRASE" not in environment
     done = subprocess.run(
-        python_command("backstay", "version"), env=environment, stdin=subprocess.DEVNULL,
+        [*program, "version"], env=environment, stdin=subprocess.DEVNULL,
         capture_output=True, check=False,
     )  # fmt: skip
     assert b"ModuleNotFoundError" not in done.stderr
