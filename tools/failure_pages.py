@@ -1,5 +1,6 @@
 """Writes the findings of each cause into its page in docs/guide/failures/, from doctor's own rules and signatures.
 
+It only names the findings, which codes.md explains. It spells out the remedies for lines of a log, which stand nowhere else.
 `tools.generate_reference` calls it. The text between the two markers is replaced; the rest of a page is written by hand.
 """
 
@@ -15,6 +16,7 @@ from backstay.doctor.priority import RULES
 DIRECTORY = Path("docs/guide/failures")
 BEGIN, END = "<!-- findings: written by tools/failure_pages.py -->", "<!-- end of the findings -->"
 
+_CODES = "../../reference/codes.md#findings"
 _BLOCK = re.compile(f"{BEGIN}.*?{END}", re.DOTALL)
 _STEP_ENDS = re.compile(r"; (?=(?:[^`]*`[^`]*`)*[^`]*$)")
 """A semicolon that is not inside a command."""
@@ -33,12 +35,18 @@ def failure_pages() -> dict[Path, str]:
 
 
 def _findings(cause: str) -> Iterator[str]:
-    yield from ("", "## Findings", "")
-    for kind in dict.fromkeys(kind for rule in RULES if rule.cause == cause for kind in rule.proven_by):
-        yield from (f"**`{kind.code}`**: {kind.meaning}", "", f"* {_sentences(kind.remedy)}")
-        for row in (row for row in signatures.ALL if row.proves == kind and row.remedy):
-            yield f"* **If the log contains {_quoted(row.says)}:** {_sentences(row.remedy)}"
+    kinds = dict.fromkeys(kind for rule in RULES if rule.cause == cause for kind in rule.proven_by)
+    codes = [f"`{kind.code}`" for kind in kinds]
+    if codes != [f"`{cause}`"]:
         yield ""
+        yield f"The [list of codes]({_CODES}) has the remedy for each finding of this cause: {', '.join(codes)}."
+    rows = [row for row in signatures.ALL if row.proves in kinds and row.remedy]
+    if rows:
+        yield ""
+        yield "| if the log contains | do this |"
+        yield "|---|---|"
+        yield from (f"| {_quoted(row.says)} | {_sentences(row.remedy)} |" for row in rows)
+    yield ""
 
 
 def _sentences(remedy: str) -> str:

@@ -42,10 +42,7 @@ def test_every_cause_that_doctor_names_has_a_page_and_no_page_is_left_over() -> 
 def test_a_page_says_symptom_proof_fix_and_prevention(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
     assert text.startswith(f"# {page.stem}\n")
-    assert [line for line in text.splitlines() if line.startswith("## ")] == [
-        *PARTS,
-        *["## Findings"] * (BEGIN in text),
-    ]
+    assert [line for line in text.splitlines() if line.startswith("## ")] == list(PARTS)
     assert list(sessions(page)) or BEGIN in text, "show one session that is really run, or the findings of the rules"
 
 
