@@ -71,7 +71,7 @@ def rotate_backup_keys(life: Installation) -> None:
 
 
 def rotate_credentials(life: Installation) -> None:
-    """etcd gets a new password and the bucket a new key. The user edits the file of the units, as the manual says."""
+    """The four steps of "Change a password or a storage's key" in docs/guide/automation.md, in their order."""
     credentials = life.user.credentials
     life.control_archives("stop")
     if life.setup.has_passwords:
