@@ -58,7 +58,7 @@ pythons: environment ## the fast tests on every other Python that is promised an
 peers: environment ## real etcd releases for the tests, into a cache outside the tree
 	@$(RUN) -m tools.peers.install
 
-etcd-suite: peers ## etcd's own end-to-end tests with the real etcd and with backstay serve, into docs/compatibility.md
+etcd-suite: peers ## etcd's own end-to-end tests with the real etcd and with backstay serve, into docs/compatibility-tests.md
 	@$(RUN) -m tools.etcd_suite --write
 
 peers-kubernetes: environment ## three releases of Kubernetes' API server, controllers and kubectl from conda-forge, into the same cache

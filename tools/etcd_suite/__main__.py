@@ -2,7 +2,7 @@
 
 --server etcd|backstay   only this server         --package common|e2e      --form published|one-member
 --tests REGEX            only these tests         --again failed|all        run them again
---write                  put the table into docs/compatibility.md
+--write                  put the table into docs/compatibility-tests.md
 --robustness N           instead: random traffic and kill -9, N times four kinds of traffic
 
 Which cases `backstay serve` is tried with depends on the real etcd's results. So etcd runs first, unless its results are known.
@@ -58,7 +58,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--robustness", type=int, default=0, metavar="N", help="run the robustness tests N times instead"
     )
-    parser.add_argument("--write", action="store_true", help="put the table into docs/compatibility.md")
+    parser.add_argument("--write", action="store_true", help="put the table into docs/compatibility-tests.md")
     return parser.parse_args(arguments)
 
 

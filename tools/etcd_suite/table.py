@@ -1,4 +1,4 @@
-"""What the runs say, as figures and as the table of docs/compatibility.md: totals, etcd beside backstay.
+"""What the runs say, as figures and as the table of docs/compatibility-tests.md: totals, etcd beside backstay.
 
 A case counts when all members that it started had a store of one member with the real etcd. It counts once: as published
 if it is so there, else in the one-member form. What etcd itself does not pass or skips here judges nobody, and is counted apart.
@@ -13,7 +13,7 @@ from pathlib import Path
 from tools.etcd_suite.building import FORMS, PACKAGES, Suite
 from tools.etcd_suite.running import PASSED, SKIPPED, Case, Result, Runner
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "docs" / "compatibility.md"
+DOCUMENT = Path(__file__).resolve().parents[2] / "docs" / "compatibility-tests.md"
 BEGIN, END = "<!-- etcd-suite: begin, written by make etcd-suite -->", "<!-- etcd-suite: end -->"
 
 
@@ -151,7 +151,7 @@ def reason(result: Result) -> str:
 
 
 def write(report: Report) -> None:
-    """Put the table between the two marks of docs/compatibility.md."""
+    """Put the table between the two marks of docs/compatibility-tests.md."""
     text = DOCUMENT.read_text(encoding="utf-8")
     before, _, rest = text.partition(BEGIN)
     _, _, after = rest.partition(END)
