@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from backstay import errors
 from backstay.backups.agent.alerts import MAINTENANCE, open_problems
-from backstay.backups.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
+from backstay.backups.agent.maintainer import MaintenanceReport, maintain, pause_end, wants_rebuild
 from backstay.backups.agent.metrics import (
     MAINTAINER,
     exposition,
@@ -46,14 +48,29 @@ class MaintainerRun(BaseRun):
         """Verify, drill, merge and delete in every copy."""
         if self._options.etcd is not None:
             etcd_for_drills(self._options.etcd, self._access.environment)  # refuse a wrong --etcd at once
-        self._journal.begin_attempt(self.role, self._clock.now())
+        now = self._clock.now()
+        if (end := pause_end(self._memory, now)) is not None:
+            self._reporter.warn(f"maintenance waits until {end:%Y-%m-%d %H:%M} UTC, because its last runs have failed")
+            self._has_warned = True
+            return MaintenanceReport(self._cluster.name, started=now, seconds=0, outcomes=(), memory=self._memory)
+        self._journal.begin_attempt(self.role, now)
+        since = self._memory.maintainer_wasted_since or now
+        as_if_killed = replace(self._memory, maintainer_wasted_since=since, maintainer_began=now)
+        self._save_memory(as_if_killed, before=self._memory)
         report = maintain(self._promise, self._copies_with_drill(), self._memory, clock=self._clock)
-        self._save_memory(report.memory, before=self._memory)
+        wasted_since = since if self._has_drilled_in_vain(report) else None
+        self._save_memory(replace(report.memory, maintainer_wasted_since=wasted_since), before=self._memory)
         return report
 
+    def _has_drilled_in_vain(self, report: MaintenanceReport) -> bool:
+        memories = map(report.memory.of, self._cluster.places)
+        is_still_due = any(wants_rebuild(self._promise, memory, self._clock.now()) for memory in memories)
+        return is_still_due and report.exit_status is errors.ExitStatus.VERIFICATION_FAILED
+
     def alert_about_checks(self, report: MaintenanceReport) -> None:
-        """Tell what the maintenance has found, or could not do."""
-        self._alerts.tell_maintenance(report)
+        """Tell what the maintenance has found, or could not do. A pause ends no trouble."""
+        if report.outcomes:
+            self._alerts.tell_maintenance(report)
 
     def result(self, report: MaintenanceReport) -> RunResult:
         """What the command shows."""

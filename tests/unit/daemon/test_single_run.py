@@ -263,3 +263,20 @@ def test_a_maintainer_that_stays_waits_longer_after_each_failure(host: Host) -> 
     host.replace("runtime.clock.SystemClock.sleep", sleep)
     host.type("run", "--identity", host.root / "key")
     assert pauses == [60, 120, 240, 60]
+
+
+@pytest.mark.slow
+def test_a_maintainer_that_is_killed_every_hour_works_less_and_less(host: Host) -> None:
+    start = datetime.now(UTC)
+    attempts = []
+
+    def killed(*_: object, **__: object) -> None:
+        attempts.append(hour)
+        raise Terminated
+
+    host.replace("daemon.maintainer_run.maintain", killed)
+    host.replace("runtime.clock.SystemClock.now", lambda _: start + timedelta(hours=hour))
+    for hour in range(10):  # noqa: B007
+        assert host.run("--identity", host.root / "key") != errors.ExitStatus.OK
+    assert attempts == [0, 1, 2, 4, 8]
+    assert host.problems(MAINTENANCE) == ["run-killed"]

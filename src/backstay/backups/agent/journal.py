@@ -115,6 +115,10 @@ class RunMemory:
     source_problem: str = ""
     manifest_missed: datetime | None = None
     """When a run first found that the manifest of a static pod is away."""
+    maintainer_wasted_since: datetime | None = None
+    """Since when each run of the maintainer was killed, or has drilled in vain."""
+    maintainer_began: datetime | None = None
+    """When the maintainer last began to work."""
 
     def of(self, name: str) -> CopyMemory:
         """The memory of the copy `name`; empty if there is none."""
@@ -295,6 +299,8 @@ def encode(memory: RunMemory) -> bytes:
         "maintained": _text(memory.maintained),
         "source_problem": memory.source_problem,
         "manifest_missed": _text(memory.manifest_missed),
+        "maintainer_wasted_since": _text(memory.maintainer_wasted_since),
+        "maintainer_began": _text(memory.maintainer_began),
         "copies": {
             name: {
                 "runs": [[_text(run.started), _text(run.ended), run.good] for run in copy.runs],
@@ -331,6 +337,8 @@ def decode(data: bytes) -> RunMemory:
         maintained=_time(value["maintained"]),
         source_problem=str(value["source_problem"]),
         manifest_missed=_time(value.get("manifest_missed")),
+        maintainer_wasted_since=_time(value.get("maintainer_wasted_since")),
+        maintainer_began=_time(value.get("maintainer_began")),
     )
 
 

@@ -23,6 +23,8 @@ from backstay.runtime.workers import unexpected
 from backstay.telemetry.log import describe_failure
 
 _log = logging.getLogger(__name__)
+_SHORTEST_PAUSE = timedelta(minutes=10)
+_LONGEST_PAUSE = timedelta(days=1)
 _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
 
 
@@ -120,6 +122,18 @@ def _maintain_copy(
     check = with_vanished_finding(result.check, memory.points)
     findings = tuple(dict.fromkeys((*result.findings, *check.findings)))
     return MaintenanceOutcome(name, replace(result, check=check, findings=findings), no_room)
+
+
+def pause_end(memory: RunMemory, now: datetime) -> datetime | None:
+    """Until when a maintainer does not work, so that a lasting fault is no lasting load. None if it may work now.
+
+    The pause is as long as the fault has lasted. A person who repeats the command a few times does not wait.
+    """
+    began = memory.maintainer_began
+    if memory.maintainer_wasted_since is None or began is None:
+        return None
+    pause = min(began - memory.maintainer_wasted_since, _LONGEST_PAUSE)
+    return began + pause if pause >= _SHORTEST_PAUSE and began <= now < began + pause else None
 
 
 def wants_rebuild(promised: Promised, memory: CopyMemory, now: datetime) -> bool:
