@@ -34,6 +34,7 @@ COMMANDS = (
     "verify near --level rebuilt",
     "snapshot status saved.db.gz",
     "defragment",
+    "ctl defrag",
 )
 
 
@@ -75,6 +76,8 @@ def test_a_filling_disk_gets_its_backups_and_says_what_has_yielded(tmp_path: Pat
         assert "must stay free for etcd" in host.say("snapshot save var/lib/saved.db", SAVE_FAILED, before=as_pod)
 
         assert "must stay free for etcd" in host.say("defragment", NO_ROOM)
+        by_hand = (str(shutil.which("env")), f"BACKSTAY_HOST_ROOT={tmp_path / 'near'}")  # a root without a manifest
+        assert "not enough free space" in host.say("ctl defrag", 1, before=by_hand)
 
         host.leave_free(200 * MIB)
         (host.disk / "kubelet").mkdir()

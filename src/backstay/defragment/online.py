@@ -15,14 +15,13 @@ from pathlib import Path
 from backstay import errors
 from backstay.cluster.start_timeouts import WITHOUT_LEADER
 from backstay.defragment.plan import Round, Turn, round_of
-from backstay.durable import require_room
+from backstay.defragment.room import require_room_for_copy
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import AlarmType, Member
 from backstay.etcd.messages.transactions import Compare, Operation
 from backstay.etcd.recipes.session import Session
-from backstay.host.discovery import discover
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, retry
 
@@ -117,16 +116,6 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragm
     raise _unfinished(turn, "the member has finished, but does not answer reads")
 
 
-def _require_room(options: ConnectionOptions, turn: Turn, clock: Clock, root: Path) -> None:
-    """etcd writes a copy of its database, and may end if that fills the disk. The disks of other hosts are unknown."""
-    host = discover(root, endpoints=(str(turn.endpoint),))
-    if host.is_selected and host.chosen is not None and host.chosen.data_dir is not None:
-        with Client(options.only(turn.endpoint), clock=clock) as client:
-            in_use = client.maintenance.status().database_in_use_bytes
-        what = f"the copy that {turn.name} makes of its database"
-        require_room(host.chosen.data_dir, in_use, what, next_step="make room on this disk first")
-
-
 def _wait_for_all(options: ConnectionOptions, clock: Clock) -> None:
     """Wait until all members are healthy. The member that was just defragmented may have to catch up."""
     retry(
@@ -181,8 +170,9 @@ def run_round(
             require_permission(options, planned, clock)
             compact(options, planned.revision, clock)
         for turn in planned.turns:
-            if root is not None and not planned.has_no_space:  # with that alarm, all writes fail already
-                _require_room(options, turn, clock, root)
+            if root is not None:
+                with Client(options.only(turn.endpoint), clock=clock) as member:
+                    require_room_for_copy(member, root)
             report(take_turn(options, planned, turn, clock))
         return disarm(options, clock) if planned.has_no_space else 0
 

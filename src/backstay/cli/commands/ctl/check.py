@@ -173,8 +173,7 @@ def _clean_up(ctl: Ctl, client: Client, prefix: str, *, auto_compact: bool, auto
         with ctl.endpoint_clients(of_cluster=False) as members:
             for endpoint, member in members:
                 say(f'Defragmenting "{endpoint}"')
-                member.log_in()
-                member.exchange(methods.DEFRAGMENT, rpc.DefragmentRequest())
+                ctl.defragment(member)
                 say(f'Defragmented "{endpoint}"')
     return True
 

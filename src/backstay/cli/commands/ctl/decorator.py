@@ -42,7 +42,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.errors import ExitStatus
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.etcd.messages.methods import MEMBER_LIST, Method
+from backstay.etcd.messages.methods import DEFRAGMENT, MEMBER_LIST, Method
 from backstay.etcd.messages.watch import WatchCompacted
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.resolve.clusters import host_root, reach_and_report
@@ -122,6 +122,14 @@ class Ctl:
                 (text, stack.enter_context(Client(options.only(endpoint))))
                 for text, endpoint in zip(texts, endpoints, strict=True)
             ]
+
+    def defragment(self, member: Client) -> None:
+        """Defragment the member of one of `endpoint_clients`. Unlike etcdctl, this raises `TARGET_FULL` for a lack of room."""
+        from backstay.defragment.room import require_room_for_copy
+
+        member.log_in()
+        require_room_for_copy(member, host_root(invocation.current().environment))
+        member.exchange(DEFRAGMENT, rpc.DefragmentRequest())
 
     def change(
         self,

@@ -126,8 +126,7 @@ def defrag(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> int:
         for text, client in clients:
             begun = time.monotonic()
             try:
-                client.log_in()
-                client.exchange(methods.DEFRAGMENT, rpc.DefragmentRequest())
+                ctl.defragment(client)
             except errors.BackstayError as problem:
                 failures += 1
                 took = golang.duration(time.monotonic() - begun)

@@ -1,0 +1,53 @@
+"""The room for a defragmentation. etcd writes a copy of its database, and may end if that fills the disk."""
+
+from __future__ import annotations
+
+import socket
+from pathlib import Path
+
+from backstay.durable import require_room
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import Endpoint
+from backstay.host import procfs
+from backstay.host.discovery import discover
+
+_PROC = Path("/proc")
+_DATABASE = "/member/snap/db"
+_EVERY_ADDRESS = ("0.0.0.0", "::")
+
+
+def require_room_for_copy(member: Client, root: Path) -> None:
+    """Raise `TARGET_FULL` if the only endpoint of `member` is on this host, and lacks the room. Other disks are unknown."""
+    (endpoint,) = member.options.endpoints
+    if (directory := _directory_of_listener(endpoint) or _configured_directory(endpoint, root)) is None:
+        return
+    status = member.maintenance.status()
+    if any("NOSPACE" in alarm for alarm in status.errors):
+        return  # all writes fail already, and this is the remedy
+    what = f"the copy that the member at {endpoint} makes of its database"
+    require_room(directory, status.database_in_use_bytes, what, next_step="make room on this disk first")
+
+
+def _configured_directory(endpoint: Endpoint, root: Path) -> Path | None:
+    host = discover(root, endpoints=(str(endpoint),))
+    return host.chosen.data_dir if host.is_selected and host.chosen is not None else None
+
+
+def _directory_of_listener(endpoint: Endpoint) -> Path | None:
+    """The directory of the open database, as for an etcd that was started by hand."""
+    try:
+        named = {str(found[4][0]) for found in socket.getaddrinfo(endpoint.host, endpoint.port)}
+        if not named.isdisjoint(procfs.addresses(_PROC)):
+            named.update(_EVERY_ADDRESS)
+        listeners = [
+            row
+            for row in procfs.sockets(_PROC)
+            if row.state == procfs.LISTEN and row.local_port == endpoint.port and row.local_address in named
+        ]
+        owner = procfs.socket_owners(_PROC).get(listeners[0].inode) if listeners else None
+        for link, name in procfs.descriptors(_PROC, owner) if owner else ():
+            if name.endswith(_DATABASE) and Path(name).samefile(link):  # a container has other names
+                return Path(name).parent
+    except OSError:
+        return None
+    return None
