@@ -8,17 +8,19 @@ import os
 import re
 import shlex
 import shutil
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from backstay import connect, errors
 from backstay.cli.app import run
 from backstay.cli.context import Call
-from backstay.runtime.machine import SANDBOX_VARIABLE
+from backstay.crypto.key_slots import identity_of
+from backstay.crypto.recipients import read_recipients
+from backstay.runtime import machine
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.kubernetes.small_api_server import SmallApiServer, small_api_server
@@ -77,8 +79,15 @@ class Day:
         return settings.get("data") == {"v": "today"} and self.server.find("secret", "made-today", "shop") is not None
 
     @property
-    def snapshots(self) -> list[Path]:
-        return list(self._directory.glob("state/kube-restore/etcd-*"))
+    def extra_backups(self) -> int:
+        return len(list(self._directory.glob("near/manifests/*/*"))) - 1
+
+    def edit(self, **data: str) -> None:
+        put_all(self.etcd, {**SETTINGS, "data": data})
+
+    @property
+    def settings(self) -> Any:
+        return (self.server.find("configmap", "settings", "shop") or {})["data"]
 
 
 @pytest.fixture
@@ -103,8 +112,89 @@ def test_todays_work_comes_back_although_etcd_compacts_during_the_question(
     monkeypatch.setattr(Call, "confirm", lambda *_: day.compact())
     report = day.restore(f"{source} -n shop")
     assert day.has_todays_work and report["gap"] is None
-    assert day.restore(f"{source} -n shop")["revision"] == report["revision"]
-    assert [file.stat().st_mode & 0o777 for file in day.snapshots] == [0o600]
+    assert ("snapshot save" in day.said) is (source == "files")
+    if source == "near":
+        assert day.restore()["at"] == report["at"]
+
+
+def test_a_host_that_cannot_write_keeps_the_history_and_says_how_to_save_it(
+    day: Day, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.environment["BACKSTAY_STATE_DIR"] = str(tmp_path / "laptop")
+    monkeypatch.setattr(Call, "confirm", mock.Mock(side_effect=KeyboardInterrupt))
+    day.restore("near -n shop --identity key", errors.INTERRUPTED.exit_status)
+    (revision,) = re.findall(r"as SOURCE, with --at (\d+)", day.said)
+    day.run(command_in(next(said for said in day.said.splitlines() if "snapshot save" in said)))
+    monkeypatch.setattr(Call, "confirm", lambda *_: day.compact())
+    day.restore("near -n shop --identity key")
+    assert day.has_todays_work and not day.extra_backups
+    day.delete(SETTINGS, TODAY, SHOP)
+    day.restore(f"{next(tmp_path.glob('etcd-*.db'))} -n shop --at {revision}")
+    assert day.has_todays_work
+
+
+def test_a_rebuilt_cluster_does_not_become_the_latest_backup(day: Day) -> None:
+    day.delete(ROOT, SETTINGS, TODAY, SHOP)
+    put_all(day.etcd, made("Namespace", "kube-system", metadata={"uid": "other"}))
+    day.restore("near -n shop", errors.OTHER_CLUSTER.exit_status)
+    assert not day.extra_backups
+
+
+def test_later_extra_backups_raise_no_question_and_hide_nothing(day: Day) -> None:
+    day.delete(SETTINGS)
+    day.restore("near -n pay")  # in the middle of the accident
+    day.delete(TODAY)
+    for _ in range(2):
+        day.restore("near -n pay")
+        day.compact()
+    assert day.restore()["gap"] is None and day.has_todays_work
+
+
+@pytest.mark.parametrize("source", ["near", "files"])
+@pytest.mark.parametrize("accident", ["edit", "new object", "deletion and edit"])
+def test_a_permission_does_not_change_the_state(day: Day, source: str, accident: str) -> None:
+    put_all(day.etcd, made("ConfigMap", "added"))
+    if accident != "edit":
+        day.delete(SETTINGS if accident == "new object" else TODAY)
+    day.edit(v="bad")
+    permissions = ("", "--overwrite cm/settings", "--overwrite configmaps --prune", "--prune")
+    plans = [day.restore(f"{source} -n shop --dry-run {words}", 0, 3) for words in permissions]
+    assert len({plan["revision"] for plan in plans}) == 1
+    assert day.restore(f"{source} -n shop --overwrite cm/settings", 0, 3)["revision"] == plans[0]["revision"]
+    assert day.has_todays_work
+
+
+@pytest.mark.parametrize("source", ["near", "files"])
+@pytest.mark.parametrize("is_created_again", [False, True])
+def test_a_harmless_edit_does_not_hide_the_bad_one_before_it(day: Day, source: str, is_created_again: bool) -> None:
+    if is_created_again:
+        day.delete(SETTINGS)
+    day.edit(v="bad")
+    day.edit(v="bad", synced="yes")
+    day.restore(f"{source} -n shop --overwrite cm/settings", errors.SourceUnclear.kind.exit_status)
+    assert not day.server.writes
+    named, at = re.findall(r"\((?:SOURCE (\S+) )?(--at \S+)\): [^(]*with another data.synced, data.v", day.said)[0]
+    day.restore(f"{named or source} {at} -n shop --overwrite cm/settings")
+    assert day.has_todays_work
+
+
+def test_the_history_of_an_edit_is_saved_and_older_versions_are_listed(day: Day) -> None:
+    for value in ("draft", "today", "bad"):
+        day.edit(v=value)
+    day.restore("near cm/settings -n shop", 3)
+    day.compact()
+    day.restore("near -n shop --overwrite cm/settings")
+    assert day.has_todays_work
+    _, older = re.findall(r"\((--at \S+)\)", day.said)
+    day.restore(f"near cm/settings -n shop --overwrite cm/settings {older}")
+    assert day.settings == {"v": "night"}
+
+
+def test_a_named_object_that_was_changed_before_the_last_backup_shows_its_difference(day: Day) -> None:
+    day.run("backup near")
+    (settings,) = day.restore("near cm/settings -n shop", 3)["objects"]
+    assert settings["fields"] == [{"path": "data.v", "before": "night", "after": "today"}]
 
 
 def test_the_history_is_secured_even_if_the_question_is_declined_and_a_backup_follows(
@@ -123,7 +213,7 @@ def test_the_history_is_secured_even_if_the_question_is_declined_and_a_backup_fo
 def test_a_command_that_changes_nothing_begins_with_the_way_to_secure_the_history(line: str, day: Day) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
     report = day.run(line, 0, 3)
-    assert "made-today" in json.dumps(report) and not day.snapshots
+    assert "made-today" in json.dumps(report) and not day.extra_backups
     day.run(command_in(next(said for said in day.said.splitlines() if '"message"' in said)), 0, 3)
     day.compact()
     day.restore(f"near -n shop --at {report['at']}")
@@ -133,7 +223,7 @@ def test_a_command_that_changes_nothing_begins_with_the_way_to_secure_the_histor
 def test_a_printed_state_that_only_etcd_has_is_secured_too(day: Day) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
     day.restore(f"near -n shop --at {day.run('kube lost --from near', 3)['at']}")
-    assert day.has_todays_work and day.snapshots
+    assert day.has_todays_work and day.extra_backups
 
 
 @pytest.mark.parametrize("obstacle", ["compacted", "another cluster", "cannot be read"])
@@ -147,13 +237,14 @@ def test_without_the_history_the_missing_time_is_named(obstacle: str, day: Day, 
             day.environment["BACKSTAY_ENDPOINTS"] = other.endpoint
         report = day.restore("near -n shop" + " --user nobody" * (obstacle == "cannot be read"))
     assert report["gap"] and "may be missing" in report["warnings"][0] and obstacle in report["warnings"][0]
-    assert day.server.find("configmap", "settings", "shop") and not day.snapshots
+    assert day.server.find("configmap", "settings", "shop")
+    assert day.extra_backups == (obstacle == "compacted")
 
 
 def test_a_named_state_is_restored_as_it_is(day: Day) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
     day.restore("near -n shop --at latest")
-    assert not day.has_todays_work and not day.snapshots
+    assert not day.has_todays_work and not day.extra_backups
 
 
 def test_a_small_deletion_does_not_hide_an_earlier_one(day: Day) -> None:
@@ -285,7 +376,7 @@ def test_a_compaction_within_the_deletion_loses_nothing_that_etcd_has(day: Day, 
     day.compact()
     day.delete(SETTINGS, TODAY, SHOP)
     follow_advice(day, day.restore(f"{source} -n shop"))
-    assert day.has_todays_work, day.snapshots
+    assert day.has_todays_work
 
 
 def test_a_folder_offers_the_version_from_the_middle_of_the_accident(day: Day) -> None:
@@ -368,26 +459,50 @@ def test_the_advice_about_a_copy_changes_only_the_copy(day: Day) -> None:
     assert not day.server.find("namespace", "shop")
 
 
-def test_the_secured_history_is_unreadable_on_the_disk_and_after_a_restart(
-    day: Day, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_secured_history_is_in_no_file_as_plain_text(day: Day, tmp_path: Path) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
     day.restore("near configmap/settings -n shop")
-    stored = [file.read_bytes() for file in tmp_path.glob("state/**/*") if file.is_file()]
-    assert day.snapshots and not any(b"made-today" in content for content in stored)
-    day.compact()
-    (tmp_path / "memory").mkdir()
-    monkeypatch.setenv(SANDBOX_VARIABLE, str(tmp_path / "memory"))
-    assert day.restore("near -n shop", 0, 3)["gap"]
+    files = [file for place in ("state", "near") for file in (tmp_path / place).rglob("*") if file.is_file()]
+    assert day.extra_backups and not any(b"made-today" in file.read_bytes() for file in files)
 
 
-def test_a_restore_does_not_delete_the_history_that_it_needs(day: Day) -> None:
+def leave_snapshot_of_0_7_0(day: Day) -> None:
+    identity = identity_of(os.urandom(32))
+    key = machine.shared_memory() / f"backstay-{os.geteuid()}/history.key"
+    key.parent.mkdir(mode=0o700, exist_ok=True)
+    key.write_text(identity.secret)
+    Path("state/kube-restore").mkdir()
+    day.run("snapshot save plain.db")
+    with Path("plain.db").open("rb") as plain, Path("state/kube-restore/etcd-1.db.age").open("wb") as encrypted:
+        read_recipients([identity.public], {}).encrypt(plain, encrypted)
+
+
+def test_the_history_that_0_7_0_has_secured_is_still_read(day: Day) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
-    day.restore("near configmap/settings -n shop")
+    leave_snapshot_of_0_7_0(day)
     day.compact()
-    os.utime(day.snapshots[0], (time.time() - 8 * 86400,) * 2)
-    day.restore("near -n shop", 0, 3)
-    assert day.has_todays_work, day.snapshots
+    assert day.restore()["gap"] is None and day.has_todays_work
+
+
+@pytest.mark.parametrize("secured_by", ["0.7.0", "an extra backup"])
+def test_a_history_that_etcd_has_abandoned_does_not_answer(day: Day, tmp_path: Path, secured_by: str) -> None:
+    day.etcd.stop()
+    shutil.copytree(tmp_path / "data", tmp_path / "old")
+    day.etcd.start()
+    day.edit(v="abandoned")
+    day.delete(DNS, HIGH, LEDGER)
+    if secured_by == "0.7.0":
+        leave_snapshot_of_0_7_0(day)
+    else:
+        day.restore("near -n pay")
+    day.etcd.stop()
+    shutil.rmtree(tmp_path / "data")
+    (tmp_path / "old").rename(tmp_path / "data")
+    day.etcd.start()
+    day.edit(v="last")
+    day.delete(SETTINGS)
+    day.restore("near cm/settings -n shop")
+    assert day.settings == {"v": "last"}
 
 
 @pytest.mark.parametrize("is_admitted", [True, False], ids=["admitted", "shared key"])

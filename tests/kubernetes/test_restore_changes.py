@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import re
 import shlex
 import shutil
 import subprocess
@@ -162,28 +163,33 @@ def test_a_named_object_is_overwritten_whatever_else_is_selected(name: str, sele
     assert team.undo() == 0 and team.is_edited(name), team.said
 
 
-def test_changes_just_before_the_chosen_state_are_named(team: Team) -> None:
+@pytest.mark.parametrize("accident", ["edit", "deletion"])
+def test_changes_just_before_an_accident_are_named(team: Team, accident: str) -> None:
     team.create("secrets/first")
     team.create("configmaps/last")
     team.back_up()
     team.edit("secrets/first")
     team.create("secrets/added")
-    team.edit("configmaps/last")
+    if accident == "edit":
+        team.edit("configmaps/last")
+    else:
+        team.api.delete(team.path("configmaps/last"))
     team.back_up()
     assert team.restore("--overwrite", "cm/last") == 3, team.said
-    assert {each["name"] for each in team.report["objects"] if each["outcome"] == "different"} == {"first", "added"}
-    earlier = team.said.rpartition("--at ")[2].split()[0]
+    different = [each for each in team.report["objects"] if each["outcome"] == "different"]
+    assert {each["name"] for each in (*different, *team.report["added"])} == {"first", "added"}
+    earlier = re.findall(r"--at ([\w@-]+)", team.said)[-1]
     assert team.restore("--at", earlier, "--overwrite", "secrets", "--prune") == 0, team.said
     assert not team.is_edited("secrets/first") and not team.has("secrets/added")
 
 
-def test_an_object_that_the_last_good_backup_has_is_not_pruned_without_a_question(team: Team) -> None:
+def test_an_object_that_the_last_good_backup_has_is_not_pruned(team: Team) -> None:
     team.create("configmaps/settings")
     team.create("secrets/wanted")
     team.back_up()
     team.edit("configmaps/settings")
-    team.restore("--overwrite", "cm/settings", "--prune")
-    assert team.has("secrets/wanted") and "source-unclear" in team.said
+    assert team.restore("--overwrite", "cm/settings", "--prune") == 0, team.said
+    assert team.has("secrets/wanted") and not team.is_edited("configmaps/settings")
 
 
 def test_a_secret_that_cannot_be_read_is_not_reported_as_overwritten(team: Team) -> None:
@@ -311,6 +317,32 @@ def test_the_advice_to_roll_back_names_the_cluster_and_the_claims_that_it_delete
     assert team.restore("--at", "latest") == 3
     (advice,) = team.report["warnings"]
     assert f"--kubeconfig {team.kubeconfig}" in advice and "PersistentVolumeClaim app" in advice
+
+
+def test_a_named_secret_of_a_release_goes_back_alone_and_helm_can_go_on(team: Team) -> None:
+    def secret(password: str) -> Json:
+        return {"kind": "Secret", "data": {"password": password}}
+
+    team.upgrade("good", secret("b2xk"))
+    team.back_up()
+    team.upgrade("bad", secret("bmV3"))
+    team.back_up()
+    assert team.restore("secret/app") == 3 and "--overwrite secrets/app" in team.said, team.said
+    state = team.report["at"]
+    assert team.restore("secret/app", "--overwrite", "secrets/app") == 0, team.said
+    assert team.report["at"] == state and "goes back alone" in team.said
+    assert team.read("secrets/app")["data"] == {"password": "b2xk"}
+    team.upgrade("better", secret("YmV0"))
+
+
+def test_the_state_before_an_upgrade_that_deleted_an_object_has_no_pending_record(team: Team) -> None:
+    team.upgrade("good", {"kind": "Secret"})
+    team.upgrade("bad")
+    team.back_up()
+    assert team.restore("--dry-run") == 3
+    assert team.restore("--at", team.report["at"], "--overwrite", "cm,secrets", "--prune") == 0, team.said
+    assert team.has("secrets/app") and team.read("configmaps/app")["data"] == {"value": "good"}
+    team.upgrade("better")
 
 
 def test_the_way_back_leaves_a_release_alone_that_has_moved_on(team: Team) -> None:

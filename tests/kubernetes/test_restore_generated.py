@@ -208,9 +208,9 @@ def test_a_bad_change_is_undone_or_is_named(
         if "edit" in sorts:
             for victim in chance.sample(sorted(name for name, each in before.items() if is_editable(name, each)), 2):
                 cluster.change(victim, spoil)
-                word = chance.choice([victim[0], f"{victim[0]}/{victim[2]}"])
-                # A name asks for the state before the object's last change, and Helm will change its own once more.
-                overwritten.append(victim[0] if victim[2] == "of-helm" and "helm" in sorts else word)
+                overwritten.append(chance.choice([victim[0], f"{victim[0]}/{victim[2]}"]))
+            if seed % 2:
+                cluster.change(victim, annotate)
         if "addition" in sorts:
             add_object(cluster, (chance.choice(list(ADDED)), SHOP, "added"))
         if "deletion" in sorts:
@@ -422,3 +422,7 @@ def missing(before: State, after: State, named: set[Name]) -> Iterator[Name]:
             and name[0] != "ipaddresses.networking.k8s.io"
         ):
             yield name
+
+
+def annotate(found: Json) -> None:
+    found["metadata"].setdefault("annotations", {})["synced"] = "yes"

@@ -91,7 +91,7 @@ class StateDirectory:
 
     @property
     def kube_restore(self) -> Path:
-        """The undo files of `kube restore`, and the history that it has secured."""
+        """The undo files of `kube restore`, and the snapshots that 0.7.0 has left beside them."""
         return self.path / KUBE_RESTORE
 
     @property

@@ -44,6 +44,11 @@ def is_uninstalling(obj: JsonObject | None) -> bool:
     return bool(revision_of(obj)) and text(obj, "metadata", "labels", "status") == "uninstalling"
 
 
+def is_pending(obj: JsonObject | None) -> bool:
+    """Whether it is the record of an upgrade or a rollback that has not ended. Helm refuses to begin another one."""
+    return bool(revision_of(obj)) and text(obj, "metadata", "labels", "status").startswith("pending-")
+
+
 def release_of(obj: JsonObject | None) -> HelmRelease | None:
     """The release that an object or a record belongs to."""
     metadata = mapping(obj, "metadata")

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from backstay.durable import remove_leftovers, scratch_place
 from backstay.durable.state_directory import StateDirectory
+from backstay.resolve.legacy_history import remove_expired
 from backstay.resolve.repositories import Access
-from backstay.resolve.secured_history import remove_expired
 
 UNDO_KEPT_FOR = timedelta(days=30)
 """An undo file has plain Secrets. But it may be their only copy, so a person gets time to notice a wrong restore."""
@@ -21,12 +21,12 @@ def clean_host(access: Access, scratch: Path) -> None:
     restores = StateDirectory(access.state_directory).kube_restore
     for directory in dict.fromkeys((scratch, scratch_place(access.environment), restores)):
         remove_leftovers(directory)
-    remove_expired(restores)
-    remove_old_undo_files(restores)
+    remove_old_restore_files(restores)
 
 
-def remove_old_undo_files(directory: Path) -> None:
-    """Remove the undo files that are older than `UNDO_KEPT_FOR`."""
+def remove_old_restore_files(directory: Path) -> None:
+    """Remove the undo files that are older than `UNDO_KEPT_FOR`, and the expired snapshots of 0.7.0."""
+    remove_expired(directory)
     with suppress(OSError):
         for file in directory.glob("[0-9]*T*Z.db"):
             if time.time() - file.stat().st_mtime > UNDO_KEPT_FOR.total_seconds():

@@ -8,6 +8,9 @@ A loss counts even if the object is back by now. So a second run of a restore ch
 People delete an object that was created again badly, so that it can be restored. The last accident is then their own deletion. So
 the search goes on, and offers each earlier accident that has deleted another version of the same object.
 
+A scheduled or manual backup counts as a state that people have lived with. An extra backup does not: an accident has caused it, so
+it only supplies history.
+
 The search ends at the first backup that no available key decrypts (`repository.lineage.locked_backups`).
 """
 
@@ -17,7 +20,7 @@ import difflib
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property, partial
 from itertools import chain, cycle, pairwise, takewhile
 from pathlib import Path
@@ -28,21 +31,21 @@ from backstay.errors.suggest import fragment
 from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents, deletions_around
 from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
-from backstay.kube.history.whole_state import Gap, LostObjects, WholeState
+from backstay.kube.history.whole_state import Gap, LostObjects, StateChoice, Version, WholeState
 from backstay.kube.objects import Objects, Settings, open_objects
-from backstay.kube.values import Identity
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.locked_backups import key_needed, of_other_history
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.points.selection import LATEST, choose_point
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import has_most_keys_back, open_breaks
 from backstay.repository.retention.pins import explaining_sweeps, reserved
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.point_in_time import state_name
-from backstay.resolve.recent_history import RecentHistory
+from backstay.resolve.recent_history import COMPACTED, RecentHistory
 from backstay.resolve.recent_losses import Comparison, RecentLosses
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
@@ -53,18 +56,6 @@ from backstay.telemetry import Reporter
 from backstay.text.values import Revision
 
 _MOST_LISTED = 5
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class StateChoice:
-    """`alternatives` is empty if the user can only mean `likely`. Otherwise it has all states to choose from, newest first."""
-
-    likely: WholeState
-    alternatives: tuple[WholeState, ...] = ()
-    deleted_twice: Identity | None = None
-    """An object of which these states have different versions, each of which was deleted."""
-    unsearched: str = ""
-    """Why the search for such an object has ended early."""
 
 
 class StateSearch:
@@ -80,13 +71,14 @@ class StateSearch:
     ) -> None:
         self._history, self._recent = history, RecentLosses(history)
         self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
+        self._extra = extra_backups(repository, timeline.points)
         self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
         self._starts: WeakKeyDictionary[Losses, Revision] = WeakKeyDictionary()
         self._sought: Collection[bytes] = ()
         """Once the last accident is found: the keys whose earlier losses still matter."""
 
     def newest(self) -> WholeState:
-        """The newest state of the repository."""
+        """The newest state of the repository that is not an extra backup."""
         return self._unless_archive_is_locked(self._newest_readable())
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
@@ -101,17 +93,56 @@ class StateSearch:
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
         """As `choose`, but the search ends at the newest stored state if that has `scope`: a copy undoes no old deletion."""
-        newest = self._open(self._newest, scope)
-        if not newest.has_scope():
+        if not self._open(self._newest_regular, scope).has_scope():
             return self.choose(scope, present)
-        found = list(accidents(self._after_end(newest, scope, partial(Losses.since_end, present=present))))
+        newest = self._open(self._newest, scope)
+        found = list(_up_to_horizon(accidents(self._after_newest_regular(newest, scope, present))))
         if not found:
-            return StateChoice(likely=replace(self.newest(), gap=self._gap_after(newest)))
+            return StateChoice(likely=replace(self.newest(), gap=self._last_gap(newest)))
         passed_over = self._recent.passed_over(found, found[0].state_before, present, self._name_before)
-        return StateChoice(likely=replace(self._before(found[0]), passed_over=passed_over))
+        return StateChoice(likely=replace(self.state_before(found[0]), passed_over=passed_over))
+
+    def accidents(self, scope: Scope, present: Present, sought: Collection[bytes]) -> Iterator[Accident]:
+        """The accidents that can be read, newest first. Those that have hit none of the `sought` keys may be left out."""
+        self._sought = sought
+        return _up_to_horizon(accidents(self._losses(self._open(self._newest, scope), scope, present)))
+
+    def backups_since(self, loss: Loss) -> int:
+        """How many scheduled or manual backups have run since a loss of this search."""
+        own = self._ends[loss.losses].point
+        later = list(takewhile(lambda point: point.id != own.id, reversed(self._timeline.points)))
+        if loss.revision < self._timeline.facts(own).revision:
+            later.append(own)
+        return sum(point.id not in self._extra for point in later)
+
+    @cached_property
+    def _newest_regular(self) -> State:
+        """The newest state before the extra backups at the end, as far as it can be read and is of the same history."""
+        state = self._newest
+        for older in reversed(self._timeline.points[:-1]):
+            if state.window is not None or state.point.id not in self._extra:
+                break
+            if self._timeline.is_locked(older) or not self._timeline.continues(older, state.point):
+                break
+            state = State(older)
+        return state
+
+    def _after_newest_regular(self, newest: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
+        if self._newest.window is not None or not newest.is_extra:
+            return self._after_end(newest, scope, partial(Losses.since_end, present=present))
+        losses = self._losses(newest, scope, present)
+        return takewhile(lambda loss: isinstance(loss, Horizon) or not self.backups_since(loss), losses)
+
+    def _last_gap(self, newest: Losses) -> Gap | None:
+        """The unknown time after `_newest_regular`."""
+        points = self._timeline.points
+        start = self._newest_regular.point
+        extras = pairwise(points[points.index(start) :]) if newest.is_extra else ()
+        since = next((older.time for older, newer in extras if not self._has_all_changes(older, newer)), None)
+        return self._gap_after(newest) if since is None else Gap(since=since, why=self._history.why_missing)
 
     def _newest_readable(self) -> WholeState:
-        newest = self._newest
+        newest = self._newest_regular
         return WholeState(at=self._name(newest, newest.revision), time=newest.time, backup_time=newest.point.time)
 
     def _unless_archive_is_locked(self, state: WholeState) -> WholeState:
@@ -121,17 +152,17 @@ class StateSearch:
 
     def _key_needed(self, scope: Scope, unfinished: Accident | None) -> errors.BackstayError:
         if unfinished is not None:
-            purpose, at = f"find the beginning of the accident in which {unfinished}", self._before(unfinished).at
+            purpose, at = f"find the beginning of the accident in which {unfinished}", self.state_before(unfinished).at
         else:
             purpose = "search older backups for the last loss of these objects"
-            at = self._newest_readable().at if self._open(self._newest, scope).has_scope() else ""
+            at = self._newest_readable().at if self._open(self._newest_regular, scope).has_scope() else ""
             if not at and (meant := self._meant_namespace(scope)):
                 purpose += f"; or did you mean `{fragment('-n {}', meant)}`?"
         return key_needed(self._repository, self._behind_horizon[-1], purpose, at=at)
 
     def _meant_namespace(self, scope: Scope) -> str:
         """The namespace of the newest state that has a named object, or whose name resembles the typed one; empty if none does."""
-        identities = [head.identity for head in self._open(self._newest, scope).objects.heads()]
+        identities = [head.identity for head in self._open(self._newest_regular, scope).objects.heads()]
         others = [identity for identity in identities if identity.namespace not in ("", scope.namespace)]
         names = {name for _, name in scope.requests}
         having = sorted({identity.namespace for identity in others if identity.name in names})
@@ -152,9 +183,9 @@ class StateSearch:
             passed = [*passed, accident][:_MOST_LISTED]
         else:
             if not passed:
-                return StateChoice(likely=replace(self._newest_readable(), gap=self._gap_after(newest)))
+                return StateChoice(likely=replace(self._newest_readable(), gap=self._last_gap(newest)))
             accident, older, passed = passed[0], passed[1:], []
-        likely = self._before(accident)
+        likely = self.state_before(accident)
         unsearched = ""
         try:
             likely = replace(likely, passed_over=self._passed_over(accident, newest, scope, present))
@@ -164,14 +195,14 @@ class StateSearch:
             next((earlier for earlier in found if earlier.has_overwritten), None) if accident.may_be_restore else None
         )
         if undone is not None and accident.undoes(undone):
-            listed = [self._before(each) for each in (*passed, accident, undone)]
-        elif self._passes_over_backups(accident) and (passed or not accident.is_named):
-            listed = [self._newest_readable(), *(self._before(each) for each in (*passed, accident))]
+            listed = [self.state_before(each) for each in (*passed, accident, undone)]
+        elif self.backups_since(accident.first) and (passed or not accident.is_named):
+            listed = [self._newest_readable(), *(self.state_before(each) for each in (*passed, accident))]
         elif (scope.overwritten or scope.prunes) and (backup := self._backup_within(accident)) is not None:
             listed = [backup, likely]
         else:
             listed = []
-        choice = StateChoice(likely=likely, alternatives=_distinct(listed), unsearched=unsearched)
+        choice = StateChoice(likely=likely, accident=accident, alternatives=_distinct(listed), unsearched=unsearched)
         return self._with_earlier_deletions(choice, accident, chain(older, filter(None, [undone]), found))
 
     def _passed_over(
@@ -189,8 +220,8 @@ class StateSearch:
         losses: Iterable[Loss | Horizon] = ()
         if reported:
             losses = takewhile(lambda loss: loss.revision >= min(reported), self._losses(newest, scope, present))
-        elif accident.first.losses.is_recent and not self._passes_over_backups(accident):
-            losses = self._after_end(newest, scope, partial(Losses.since_end, present=present))
+        elif not self.backups_since(accident.first):
+            losses = self._after_newest_regular(newest, scope, present)
         return self._recent.passed_over(
             _up_to_horizon(accidents(losses)), accident.state_before, present, self._name_before
         )
@@ -210,8 +241,11 @@ class StateSearch:
                 for loss in others:
                     versions[loss.object.key].append(loss)
                 if others:
-                    states = _distinct((*(choice.alternatives or (choice.likely,)), self._before(accident)))
-                    choice = replace(choice, alternatives=states, deleted_twice=others[0].object.identity)
+                    obj = others[0].object
+                    likely = replace(choice.likely, version=Version(object=versions[obj.key][0].object))
+                    other = replace(self.state_before(accident), version=Version(object=obj))
+                    states = _distinct((*(choice.alternatives or (likely,)), other))
+                    choice = replace(choice, alternatives=states, deleted_twice=obj.identity)
                 if len(choice.alternatives) >= _MOST_LISTED:
                     break
         except (
@@ -220,16 +254,11 @@ class StateSearch:
             return replace(choice, unsearched=str(problem))
         return choice
 
-    def _passes_over_backups(self, accident: Accident) -> bool:
-        last = self._timeline.points[-1]
-        is_after_last = self._ends[accident.first.losses].point.id == last.id
-        return not is_after_last or accident.first.revision < self._timeline.facts(last).revision
-
     def _backup_within(self, accident: Accident) -> WholeState | None:
         """The backup that ran after the accident began, and before it hit an object to overwrite. It may be the good one."""
         begin, hit = accident.first, accident.first_overwritten
         point = self._ends[hit.losses].point
-        if not begin.revision < self._timeline.facts(point).revision <= hit.revision:
+        if point.id in self._extra or not begin.revision < self._timeline.facts(point).revision <= hit.revision:
             return None
         return WholeState(at=point.id, time=None, backup_time=point.time, accident=str(Accident(hit)))
 
@@ -252,7 +281,8 @@ class StateSearch:
         objects = {Reference.to(change.object.identity): change.change for change in reversed(found)}
         return EarlierChanges(objects=objects, at=self._name(end, found[0].revision))
 
-    def _before(self, accident: Accident) -> WholeState:
+    def state_before(self, accident: Accident) -> WholeState:
+        """The last state before an accident of this search."""
         first = accident.first
         end = self._ends[first.losses]
         time = first.time if end.window is not None and first.revision > end.window.start else None
@@ -278,9 +308,10 @@ class StateSearch:
             return None
         end = self._ends[losses]
         since = self._recent.time_of(losses) or end.time or end.point.time
-        later = (point.time for point in self._timeline.points if point.time > since)
-        until = next(later, None)
-        return Gap(since=since, until=until, why="no backup has them" if until else self._history.why_missing)
+        later = next((point for point in self._timeline.points if point.time > since), None)
+        if later is None:
+            return Gap(since=since, why=self._history.why_missing)
+        return Gap(since=since, until=later.time, why=COMPACTED if later.id in self._extra else "no backup has them")
 
     def _whole_accident(self, accident: Accident) -> LostObjects | None:
         losses = accident.first.losses
@@ -308,7 +339,9 @@ class StateSearch:
             if older is None and self._behind_horizon:
                 yield from self._down_to_horizon(losses, end.point, first)
                 return
-            yield from (_timed(loss, end.window) for loss in losses.after(first, is_oldest=older is None))
+            yield from (
+                _timed(loss, end.window) for loss in self._recent.within(losses, first, is_oldest=older is None)
+            )
             if older is not None:
                 later, losses = losses.objects, self._open(older, scope)
                 if self._may_differ(older, end, first - losses.objects.revision):
@@ -340,7 +373,7 @@ class StateSearch:
         timeline, behind = self._timeline, self._behind_horizon
         windows = (window for older in reversed(behind) if timeline.has_archive for window in timeline.after(older))
         window = next((window for window in windows if window.next == point), None)
-        for loss in losses.after(first):
+        for loss in self._recent.within(losses, first):
             yield _timed(loss, window if window is not None and loss.revision >= window.start else None)
         if first == 1 and of_other_history((point,), behind, point) is None:
             return  # etcd has never compacted, so the locked backups have nothing else
@@ -351,7 +384,7 @@ class StateSearch:
         yield Horizon(first, time)
 
     def _open(self, state: State, scope: Scope) -> Losses:
-        losses = Losses(self._read(state), scope)
+        losses = Losses(self._read(state), scope, is_extra=state.window is None and state.point.id in self._extra)
         self._ends[losses] = state
         return losses
 

@@ -1,52 +1,40 @@
-"""The changes that no backup has: the history in the running etcd, and the snapshots in which `kube restore` has secured it.
-
-The API server compacts etcd's history every five minutes. So a restore saves a snapshot first, before it searches or asks.
-"""
+"""The changes that no backup has: the history in the running etcd, which the API server compacts every five minutes."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable import LocalDisk
 from backstay.durable.state_directory import StateDirectory
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.kube.cluster_uid import is_same_etcd
 from backstay.kube.export.facts import look_up
 from backstay.kube.export.references import FIRST_NAMESPACE
-from backstay.kube.history.accidents import accidents
-from backstay.kube.history.losses import Losses, Present, Scope
+from backstay.kube.history.losses import Present
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.safe_access import text
 from backstay.resolve.clusters import host_root, listens, reach
+from backstay.resolve.legacy_history import legacy_files, modification_time, with_legacy_key
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repository_names import configured_cluster
-from backstay.resolve.secured_history import (
-    modification_time,
-    remove_expired,
-    secured_files,
-    store_secured,
-    with_secured_key,
-)
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.closeable import Closing
-from backstay.snapshot.save.member_choice import running_source
-from backstay.snapshot.save.save import saved_without_name
 from backstay.sources.live import LiveSource
 from backstay.sources.open import LIVE, open_direct
+from backstay.sources.selection import Selection
 from backstay.sources.source import Source
-from backstay.telemetry import Reporter
 from backstay.text.values import Revision
 
+COMPACTED = "etcd has compacted its history"
 _OTHER_CLUSTER = "the running etcd belongs to another cluster, or was restored"
 _log = logging.getLogger(__name__)
 
@@ -74,52 +62,21 @@ class RecentHistory(Closing):
     def __init__(
         self, sources: Sources, settings: Settings, keys: Sequence[Path] = (), present: Present | None = None
     ) -> None:
-        self._sources, self._settings, self._keys, self._present = sources, settings, keys, present
-        self._opened, self._backed_up = ExitStack(), Revision(0)
+        self._sources = sources
+        self._settings = settings
+        self._keys = keys
+        self._present = present
+        self._opened = ExitStack()
         self.directory = StateDirectory(sources.access.state_directory).kube_restore
-        self.why_missing = "etcd has compacted its history"
-        self.secured: Path | None = None
-        """The snapshot that this command has saved."""
-
-    def secure(self, reporter: Reporter) -> None:
-        """Save a snapshot of the running etcd. After a failure, etcd itself is read."""
-        if self._live is None:
-            return
-        progress, clock, scratch = reporter.watch(), SystemClock(), self._sources.access.scratch()
-        try:
-            with (
-                running_source(self._options, clock=clock, with_others=False) as member,
-                saved_without_name(scratch, member.source, disk=LocalDisk(), clock=clock, progress=progress) as saved,
-            ):
-                self.secured = store_secured(saved.path, self.directory, self._live.time)
-        except errors.BackstayError as problem:
-            progress.finish()
-            reporter.warn(f"etcd's history could not be saved: {problem}")
-        finally:
-            progress.finish()
-
-    def tidy(self, needed: Collection[str]) -> None:
-        """Remove the old snapshots, and the new one if it has secured no deletion in any scope. The `needed` ones stay."""
-        with suppress(OSError, errors.BackstayError):
-            if self.secured is not None and str(self.secured) not in needed and not self._has_secured_deletion():
-                self.secured.unlink()
-                self.secured = None
-        remove_expired(self.directory, needed)
-
-    def _has_secured_deletion(self) -> bool:
-        for part in (part for part in self._snapshots if part.source == str(self.secured)):
-            for last in accidents(Losses(part.objects, Scope()).after(max(part.first, self._backed_up))):
-                return self.part_with(last.last.revision, part.objects) is part
-        return False
+        self.why_missing = COMPACTED
 
     def after(self, backup: Objects, until: int | None = None) -> Iterator[HistoryPart]:
         """The known parts of the history from `backup` up to the revision `until`, newest first and without overlaps."""
         for part in self._parts():
             if not is_same_etcd(backup, part.objects) or part.objects.revision < backup.revision:
-                if part.source in (LIVE, str(self.secured)):
+                if part.source == LIVE:
                     self.why_missing = _OTHER_CLUSTER
                 continue
-            self._backed_up = max(self._backed_up, backup.revision)
             first = max(part.first, backup.revision)
             last = Revision(min(part.objects.revision, until or part.objects.revision))
             if first <= last and first != until:
@@ -127,25 +84,26 @@ class RecentHistory(Closing):
                 until = first
 
     def part_with(self, revision: int, backup: Objects) -> HistoryPart | None:
-        """The part that has a revision after `backup`: the oldest such snapshot, or else the running etcd."""
+        """The part that has a revision after `backup`."""
+        having = (part for part in self._parts() if part.has(revision) and is_same_etcd(backup, part.objects))
+        return next(having, None)
 
-        def fits(part: HistoryPart | None) -> bool:
-            return part is not None and part.has(revision) and is_same_etcd(backup, part.objects)
-
-        if saved := list(filter(fits, self._snapshots)):
-            return saved[-1]
-        return self._live if fits(self._live) else None
+    def is_of_running_etcd(self, backup: Source) -> bool:
+        """Whether `backup` is known to be of the running etcd."""
+        objects = open_objects(decrypted(backup, self._keys), self._settings)
+        return self.live is not None and is_same_etcd(objects, self.live.objects)
 
     def close(self) -> None:
         self._opened.close()
 
-    def _parts(self) -> list[HistoryPart]:
-        if self.secured is not None or self._live is None:
-            return self._snapshots
-        return [self._live, *self._snapshots]
+    def _parts(self) -> Iterator[HistoryPart]:
+        if self.live is not None:
+            yield self.live
+        yield from self._legacy_parts
 
     @cached_property
-    def _options(self) -> ConnectionOptions:
+    def connection(self) -> ConnectionOptions:
+        """The way to the running etcd. Raises the errors of `reach`."""
         sources = self._sources
         root = host_root(sources.access.environment)
         # Nobody has asked for this connection. Beside the files of another host, our own loopback address is a wild guess.
@@ -153,9 +111,12 @@ class RecentHistory(Closing):
         return reach(sources.complete(sources.connection), root=root, listens=probe).options
 
     @cached_property
-    def _live(self) -> HistoryPart | None:
+    def live(self) -> HistoryPart | None:
+        """The history of the running etcd; None if that is out of reach, or belongs to another cluster."""
+        snapshot = self._sources.live_snapshot
         try:
-            live = self._open(LIVE, LiveSource(Client(self._options)), SystemClock().now())
+            source = LiveSource(Client(self.connection)) if snapshot is None else open_direct(str(snapshot))
+            live = self._open(LIVE, source, SystemClock().now())
             if self._is_of_cluster(live.objects):
                 return live
             self.why_missing = _OTHER_CLUSTER
@@ -173,12 +134,14 @@ class RecentHistory(Closing):
         return len({text(version, "metadata", "uid") for version in (namespace.json, served)} - {""}) <= 1
 
     @cached_property
-    def _snapshots(self) -> list[HistoryPart]:
+    def _legacy_parts(self) -> list[HistoryPart]:
         found = []
-        for file in secured_files(self.directory):
+        for file in legacy_files(self.directory):
             try:
-                source = open_direct(str(file), unpacking=with_secured_key(self._sources.access.unpacking(), file))
-                found.append(self._open(str(file), source, modification_time(file)))
+                source = open_direct(str(file), unpacking=with_legacy_key(self._sources.access.unpacking(), file))
+                part = self._open(str(file), source, modification_time(file))
+                if self.live is None or not _is_abandoned(source, self.live.objects.source):
+                    found.append(part)
             except (errors.BackstayError, OSError) as problem:
                 _log.info("%s cannot be used: %s", file, problem)
         return found
@@ -187,6 +150,15 @@ class RecentHistory(Closing):
         self._opened.enter_context(source)
         objects = open_objects(decrypted(source, self._keys), replace(self._settings, at=source.revision))
         return HistoryPart(source=name, objects=objects, first=Revision(max(1, source.compact_revision)), time=time)
+
+
+def _is_abandoned(snapshot: Source, running: Source) -> bool:
+    """Whether the running etcd has given the revisions of `snapshot` to other writes, as it does after a restore."""
+    if running.revision < snapshot.revision:
+        return True
+    written = {entry.key: entry.mod_revision for entry in snapshot.keys(Selection(), sizes=False)}
+    unchanged = (entry for entry in running.keys(Selection(), sizes=False) if entry.mod_revision <= snapshot.revision)
+    return any(written.get(entry.key) != entry.mod_revision for entry in unchanged)
 
 
 def sources_of_cluster(sources: Sources, source: str) -> Sources:

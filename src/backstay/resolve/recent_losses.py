@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
-from itertools import chain
 from weakref import WeakKeyDictionary, WeakSet
 
+from backstay.kube.compare import Change
 from backstay.kube.finalizers import is_gone
-from backstay.kube.history.accidents import Accident, accidents
+from backstay.kube.history.accidents import Accident
 from backstay.kube.history.losses import Loss, Losses, Present, Scope, present_in
-from backstay.kube.history.whole_state import Gap, LostObjects, WholeState
+from backstay.kube.history.whole_state import LostObjects
 from backstay.kube.objects import Objects
 from backstay.kube.restore.undo_file import replaced_versions
 from backstay.kube.safe_access import text
@@ -41,18 +41,23 @@ class RecentLosses:
             losses = Losses(part.objects, scope, is_recent=True)
             self._parts[losses] = part
             yield from compare(losses)
-            yield from (loss for loss in losses.after(part.first) if not self._was_replaced(loss.object))
+            yield from self.within(losses, part.first)
             compare = partial(Losses.since_end, present=present_in(part.objects.at(part.first)))
             if part.first == backup.objects.revision:
                 self._continued.add(backup)
         yield from compare(backup)
+
+    def within(self, losses: Losses, first: Revision, *, is_oldest: bool = False) -> Iterator[Loss]:
+        """`Losses.after`, without the writes of restores."""
+        found = losses.after(first, is_oldest=is_oldest)
+        return (loss for loss in found if loss.change is Change.CREATED or not self._was_replaced(loss.object))
 
     def continues(self, backup: Losses) -> bool:
         """Whether the history follows `backup` without a gap."""
         return backup in self._continued
 
     def source_of(self, loss: Loss) -> str:
-        """The snapshot that has the state before a loss, or else `live`. Empty for a loss in a backup."""
+        """`live` if it has the state before a loss, or else a snapshot of 0.7.0. Empty for a loss in a backup."""
         part = self._history.part_with(loss.revision, loss.losses.objects) if loss.losses.is_recent else None
         return "" if part is None else part.source
 
@@ -93,38 +98,3 @@ class RecentLosses:
 
     def _was_replaced(self, obj: KubernetesObject) -> bool:
         return (text(obj.json, "metadata", "uid"), str(obj.mod_revision)) in self._replaced
-
-
-def state_after_file(
-    file: Objects, saved: datetime, history: RecentHistory, scope: Scope, present: Present
-) -> WholeState:
-    """The state before the last accident in or after a snapshot file. `at` is a revision of `recent_source`, or of the file."""
-    recent, backup = RecentLosses(history), Losses(file, scope)
-    later = recent.after(backup, scope, partial(Losses.since_end, present=present))
-    found = list(accidents(chain(later, backup.after(Revision(max(1, file.source.compact_revision))))))
-    accident = next(iter(found), None)
-    if accident is not None and accident.first.revision < file.revision and not accident.is_named:
-        accident = None  # a deletion before the backup may have been deliberate
-
-    def name(loss: Loss) -> str:
-        return str(loss.revision)
-
-    state = partial(
-        WholeState,
-        time=None,
-        backup_time=saved,
-        accident=str(accident or ""),
-        accident_time=accident.time if accident else None,
-        is_named=accident is not None and accident.is_named,
-        newer=recent.lost_objects(accident.newer_versions() if accident else (), name),
-        passed_over=recent.passed_over(found, accident.state_before if accident else file, present, name),
-    )
-    if accident is None or accident.first.revision == file.revision:
-        return state(at="", gap=None if recent.continues(backup) else Gap(since=saved, why=history.why_missing))
-    first = accident.first
-    gap = Gap(since=recent.time_of(first.losses) or saved, why=history.why_missing)
-    return state(
-        at=str(first.revision),
-        recent_source=recent.source_of(first),
-        gap=gap if first.is_in_gap else None,
-    )

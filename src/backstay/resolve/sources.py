@@ -28,9 +28,9 @@ from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.default_repository import configured_repositories, is_backup_name, repository_of
 from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
+from backstay.resolve.legacy_history import with_legacy_key
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
-from backstay.resolve.secured_history import with_secured_key
 from backstay.runtime import machine
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log
@@ -62,6 +62,8 @@ class Sources:
     """Asks the user for a missing password, if there is a terminal."""
     may_pin: bool = False
     """Whether a backup is reserved against a sweep while it is read. That writes a small file to the repository."""
+    live_snapshot: Path | None = None
+    """A snapshot that is read in place of `live`, so that no compaction takes the history away from this command."""
 
     @contextmanager
     def open(self, source: str, reporter: Reporter, *, at: str | None = None) -> Iterator[Source]:
@@ -105,8 +107,12 @@ class Sources:
 
     @contextmanager
     def _opened(self, source: str, reporter: Reporter, at: str) -> Iterator[Source]:
-        from backstay.sources.open import open_direct
+        from backstay.sources.open import LIVE, open_direct
 
+        if source == LIVE and self.live_snapshot is not None:
+            with open_direct(str(self.live_snapshot)) as snapshot:
+                yield snapshot
+            return
         found = find_repository(source, self.access)
         if found is None:
             if needs_choice(source):
@@ -125,7 +131,7 @@ class Sources:
                 open_direct(
                     str(path) if is_address(source) else source,
                     connect=lambda: self.connect(reporter),
-                    unpacking=with_secured_key(unpacking, Path(source)),
+                    unpacking=with_legacy_key(unpacking, Path(source)),
                     in_part=self.in_part,
                 ) as opened,
             ):

@@ -8,7 +8,8 @@ So an accident reaches back from its last loss:
 * while a deleted record of Helm was marked as uninstalling, because hooks can run for long after that mark,
 * while an object that the user has named is missing.
 
-It has only the last edit of each object.
+It has only the last edit of each object. If Helm has caused it, it begins with the creation of Helm's record, and does not
+reach into the upgrade before.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from typing import NamedTuple
 
 from backstay.kube.compare import Change
 from backstay.kube.export.references import CONTAINERS, Reference
-from backstay.kube.helm import is_uninstalling, revision_of
+from backstay.kube.helm import HelmRelease, is_pending, is_uninstalling, release_of, revision_of
 from backstay.kube.history.edits import may_be_restore
 from backstay.kube.history.losses import Horizon, Loss
 from backstay.kube.objects import Objects
@@ -46,6 +47,11 @@ class Accident:
         self.is_named = self.has_overwritten = False
         self.deletions: dict[bytes, Loss] = {}
         """The last deletion of each object whose content people decide, by its key."""
+        self.versions: dict[bytes, Loss] = {}
+        """The earliest edit or deletion of each object, by its key."""
+        self._releases: set[HelmRelease | None] = set()
+        self._upgrading = release_of(last.object.json) if revision_of(last.object.json) else None
+        """The release whose records may have changed within this accident."""
         self._keys: set[bytes] = set()
         self._edits: dict[bytes, Loss] = {}
         self._causes: set[Reference] = set()
@@ -55,8 +61,8 @@ class Accident:
         self._add(last)
 
     def __str__(self) -> str:
-        namespaces = (loss for loss in self.deletions.values() if loss.object.identity.kind == "Namespace")
-        main = min(namespaces, key=lambda loss: loss.revision, default=self.first)
+        namespaces = [loss for loss in self.deletions.values() if loss.object.identity.kind == "Namespace"]
+        main = min(namespaces or self.versions.values(), key=lambda loss: loss.revision)
         identity, others = main.object.identity, len(self._keys) - 1
         name = "/".join(filter(None, (identity.namespace, identity.name)))
         more = f" with {counted(others, 'more object')}" if others else ""
@@ -120,13 +126,16 @@ class Accident:
 
     def reach_back(self, loss: Loss) -> bool:
         """Take the next older loss if it belongs to this accident. Returns False if the accident began after it."""
-        is_again = loss.change is Change.CHANGED and loss.object.key in self._edits
         is_near = self._is_near(loss)
-        if not is_near or (is_again and not revision_of(loss.object.json)):
+        if not is_near or self._is_other_edit(loss):
             # An owner that was missing for long is no cause. A namespace may be Terminating for any time.
             self._causes = {cause for cause in self._causes if cause.kind in CONTAINERS}
             if self._has_named and not self._causes and not self._uninstalling:
                 return False
+        if loss.change is Change.CREATED:
+            if is_near and self._has_created(loss):
+                self._add(loss)
+            return True
         reference = Reference.to(loss.object.identity)
         goes_along = is_near and (reference in self._needs or loss.losses.is_finished_and_kept(loss.object))
         is_cause = reference in self._causes or reference in self._uninstalling
@@ -135,6 +144,22 @@ class Accident:
             self._add(loss)
         return True
 
+    def _is_other_edit(self, loss: Loss) -> bool:
+        """Whether it is an earlier edit of the same object, or the end of an earlier upgrade by Helm."""
+        if loss.change is not Change.CHANGED:
+            return False
+        if revision_of(loss.object.json):
+            return not loss.is_in_gap and release_of(loss.object.json) != self._upgrading
+        return loss.object.key in self._edits
+
+    def _has_created(self, creation: Loss) -> bool:
+        """Whether a creation just before belongs to this accident."""
+        obj = creation.object
+        if revision_of(obj.json):
+            record = self.state_before.read(obj.key) if release_of(obj.json) in self._releases else None
+            return record is not None and is_pending(record.json)
+        return not self.first.is_in_gap and creation.losses.includes(obj)
+
     def _add(self, loss: Loss) -> None:
         obj, losses = loss.object, loss.losses
         if not self._keys or (losses, loss.revision) != (self.first.losses, self.first.revision):
@@ -142,8 +167,12 @@ class Accident:
         self._keys.add(obj.key)
         self.is_named |= losses.is_named(obj.identity)
         if loss.change is Change.CREATED:
+            if revision_of(obj.json):
+                self._upgrading = None
             return
-        if losses.is_overwritten(obj.identity):
+        self.versions[obj.key] = loss
+        self._releases.add(release_of(obj.json))
+        if losses.counts_edits(obj.identity):
             self.has_overwritten, self.first_overwritten = True, loss
         if not revision_of(obj.json):  # Helm creates its record first, and changes it last
             self._created = max(self._created, obj.create_revision)

@@ -30,8 +30,13 @@ def is_edit(identity: Identity, before: JsonObject, after: JsonObject, context: 
 
 def may_be_restore(before: JsonObject | None, after: JsonObject | None) -> bool:
     """Whether no other manager has a later write in `after`. An overwrite by `kube restore` puts the old times back."""
-    old, new = (max((time for _, _, time in _writes(obj)), default="") for obj in (before, after))
+    old, new = map(last_write, (before, after))
     return new <= old or any(manager.startswith("backstay") for manager, _, _ in _writes(after) - _writes(before))
+
+
+def last_write(obj: JsonObject | None) -> str:
+    """The time of the last write that a field manager has recorded, as in RFC 3339; empty without one."""
+    return max((time for _, _, time in _writes(obj)), default="")
 
 
 def _was_changed_back(before: JsonObject, after: JsonObject) -> bool:

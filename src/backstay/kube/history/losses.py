@@ -2,7 +2,7 @@
 
 An object is whole until its deletion begins, which may be long before its key is removed. Kubernetes marks it as Terminating first,
 and Helm marks its record as uninstalling. Objects that come and go by themselves, such as the Pods of a Deployment, are no loss.
-For the objects that the user wants to overwrite, an edit is a loss too.
+The scope says for which objects an edit is a loss too.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.facts import look_up, selects_pods
 from backstay.kube.export.references import CONTAINERS, Reference, deleted_with, needs, storage_of, uses
 from backstay.kube.finalizers import is_same_and_whole, is_terminating
-from backstay.kube.helm import RECORD_PREFIX, is_uninstalling, release_of
+from backstay.kube.helm import RECORD_PREFIX, is_uninstalling
 from backstay.kube.history.edits import is_edit
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.printers.label_selectors import LabelSelector
@@ -58,7 +58,9 @@ class Scope:
     overwritten: tuple[tuple[str, str], ...] = ()
     """Like `requests`: the objects whose edits count."""
     prunes: bool = False
-    """Whether the creation of an object can be a part of an accident."""
+    """Whether added objects are deleted. A named object then need not exist in the state."""
+    with_edits: bool = False
+    """Whether the edits of all objects count, and the creations just before them."""
     excluded: tuple[tuple[str, str], ...] = ()
     """Like `requests`: the objects whose losses do not count."""
 
@@ -83,11 +85,12 @@ class Loss(NamedTuple):
     def follows(self, earlier: Loss) -> bool:
         """Whether both losses are close enough to be one accident."""
         if self.time is None or earlier.time is None:
-            # The archive lags by seconds, so it may end in the middle of an accident.
-            continues_archive = self.losses.is_recent and earlier.time is not None and not earlier.is_in_gap
+            # An extra backup may end in the middle of an accident. So may the archive, which lags by seconds.
+            continues_archive = earlier.time is not None and (self.losses.is_recent or self.losses.is_extra)
+            continues = (earlier.losses.is_extra or continues_archive) and not earlier.is_in_gap
             return (
-                self.losses is earlier.losses or continues_archive
-            ) and self.revision - earlier.revision <= _NEAR_WRITES
+                self.losses is earlier.losses or continues
+            ) and 0 <= self.revision - earlier.revision <= _NEAR_WRITES
         return self.time - earlier.time <= _NEAR
 
 
@@ -103,10 +106,16 @@ class Horizon(NamedTuple):
 
 
 class Losses:
-    """The losses of a scope in one source with its history. It `is_recent` if no backup has this history."""
+    """The losses of a scope in one source with its history.
 
-    def __init__(self, objects: Objects, scope: Scope, *, is_recent: bool = False) -> None:
-        self.objects, self.is_recent = objects, is_recent
+    It `is_recent` if no backup has this history, and `is_extra` if it is an extra backup.
+    """
+
+    def __init__(self, objects: Objects, scope: Scope, *, is_recent: bool = False, is_extra: bool = False) -> None:
+        self.objects = objects
+        self.is_recent = is_recent
+        self.is_extra = is_extra
+        self._has_edits = scope.with_edits or bool(scope.overwritten)
         self._scope = scope
         self._requests = [(self._resources(word), name) for word, name in scope.requests]
         if self._requests[1:] and not all(resources or name for resources, name in self._requests[1:]):
@@ -155,12 +164,16 @@ class Losses:
     def is_named(self, identity: Identity) -> bool:
         """Whether the user has named this very object, as TYPE/NAME or as the namespace."""
         is_namespace = (identity.group_resource, identity.name) == ("namespaces", self._scope.namespace)
-        named = [request for request in (*self._requests, *self._overwritten) if request[1]]
-        return is_namespace or _is_requested(identity, named)
+        return is_namespace or self.is_named_with_type(identity)
 
-    def is_overwritten(self, identity: Identity) -> bool:
+    def is_named_with_type(self, identity: Identity) -> bool:
+        """Whether the user has named the object as TYPE/NAME."""
+        named = [request for request in (*self._requests, *self._overwritten) if request[1]]
+        return _is_requested(identity, named)
+
+    def counts_edits(self, identity: Identity) -> bool:
         """Whether the edits of the object count."""
-        return _is_requested(identity, self._overwritten) and self._fits(identity)
+        return (self._scope.with_edits or _is_requested(identity, self._overwritten)) and self._fits(identity)
 
     def is_authored(self, obj: KubernetesObject) -> bool:
         """Whether the object can be read, and people decide its content."""
@@ -168,7 +181,11 @@ class Losses:
 
     def differs(self, obj: KubernetesObject, other: JsonObject | None) -> bool:
         """Whether `other` is a version of `obj` with other content."""
-        return bool(drift(obj.identity, obj.json or {}, other or {}, self._context))
+        return bool(self.differing_fields(obj, other))
+
+    def differing_fields(self, obj: KubernetesObject, other: JsonObject | None) -> set[str]:
+        """The paths of the fields in which the version `other` differs from `obj`."""
+        return {field.path for field in drift(obj.identity, obj.json or {}, other or {}, self._context)}
 
     def concerns(self, key: bytes) -> bool:
         """Whether the key has an object of the scope, or a namespace or definition whose deletion may take such an object."""
@@ -183,7 +200,7 @@ class Losses:
         """Whether the scope may have had a loss between two versions of a key. They can be from any backup of the cluster."""
         is_same = new is not None and new.create_revision == old.create_revision
         if new is not None and is_same and not self._is_terminating(new):
-            return self._is_overwritten_key(old.key) and any(
+            return self._counts_edits_of_key(old.key) and any(
                 self._loss(self.objects.decode(old), self.objects.decode(new).json or {}, self.objects.revision)
             )
         obj = self.objects.decode(old)
@@ -191,10 +208,14 @@ class Losses:
 
     def since_end(self, present: Present) -> Iterator[Loss]:
         """The losses of the scope between the end of the source and the running cluster."""
-        keys = {head.key for head in self.objects.heads(seek=self.seek) if self._fits(head.identity)}
-        _ = self.objects.resources
-        for obj in filter(self.includes, self.objects.objects(only=keys)):
+        for obj in self.at_end(self._fits):
             yield from self._loss(obj, present(obj), self.objects.revision)
+
+    def at_end(self, is_wanted: Callable[[Identity], bool]) -> Iterator[KubernetesObject]:
+        """The wanted objects of the scope with which the source ends."""
+        keys = {head.key for head in self.objects.heads(seek=self.seek) if is_wanted(head.identity)}
+        _ = self.objects.resources
+        return filter(self.includes, self.objects.objects(only=keys))
 
     def until(self, later: Objects) -> Iterator[Loss]:
         """The losses between the end of the source and a later state, of any scope."""
@@ -203,7 +224,7 @@ class Losses:
             if before is None or not self._may_matter(key):
                 continue
             is_same = after is not None and after.create_revision == before.create_revision
-            if after is not None and is_same and (self._is_overwritten_key(key) or _is_helm_key(key)):
+            if after is not None and is_same and (self._counts_edits_of_key(key) or _is_helm_key(key)):
                 yield from self._loss(
                     self.objects.decode(before), later.decode(after).json or {}, self.objects.revision
                 )
@@ -274,27 +295,25 @@ class Losses:
         elif (
             obj.json
             and after
-            and self.is_overwritten(obj.identity)
+            and self.counts_edits(obj.identity)
             and is_edit(obj.identity, obj.json, after, self._context)
         ):
             yield Loss(obj, revision, self, change=Change.CHANGED, after=after)
 
     def _counts(self, item: KeyValue) -> bool:
-        """Whether a put may be a part of an accident. A Helm upgrade begins by creating objects."""
+        """Whether a put may be a part of an accident. Helm first creates its record, and a bad change may create objects."""
         if item.version > 1:
-            return self._is_overwritten_key(item.key)
-        if not (self._scope.prunes or self._overwritten) or not self.concerns(item.key):
-            return False
-        return self._scope.prunes or release_of(self.objects.decode(item).json) is not None
+            return self._counts_edits_of_key(item.key)
+        return _is_helm_key(item.key) or (self._scope.with_edits and self.concerns(item.key))
 
     def _is_terminating(self, item: KeyValue) -> bool:
         if item.version > 1 and _is_helm_key(item.key) and is_uninstalling(self.objects.decode(item).json):
             return True
         return deletion_timestamp.is_terminating(item) is not False and is_terminating(self.objects.decode(item).json)
 
-    def _is_overwritten_key(self, key: bytes) -> bool:
-        identity = self.objects.layout.identify(key) if self._overwritten else None
-        return identity is not None and self.is_overwritten(identity)
+    def _counts_edits_of_key(self, key: bytes) -> bool:
+        identity = self.objects.layout.identify(key) if self._has_edits else None
+        return identity is not None and self.counts_edits(identity)
 
     def causes(self, loss: Loss) -> set[Reference]:
         """The owners, the namespace and the definition of a lost object whose own deletion had begun before."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from backstay.kube.history.accidents import EarlierChanges
-from backstay.kube.values import KubernetesObject
+from backstay.kube.history.accidents import Accident, EarlierChanges
+from backstay.kube.values import Identity, KubernetesObject
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,6 +29,14 @@ class LostObjects:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Version:
+    """An object as one state has it, and the `fields` in which the running cluster's object differs."""
+
+    object: KubernetesObject
+    fields: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class WholeState:
     """A state. `at` is its name for --at. `accident` says what happened after it, and is empty for the newest state."""
 
@@ -37,13 +45,13 @@ class WholeState:
     backup_time: datetime
     accident: str = ""
     accident_time: datetime | None = None
-    is_named: bool = False
-    """Whether the accident has hit an object that the user has named. Set only for files."""
+    version: Version | None = None
+    """In a list of states: the object in which they differ."""
     file: str = ""
     """In a folder: the snapshot that has this state, or that it follows."""
     earlier: EarlierChanges | None = None
     recent_source: str = ""
-    """If no backup has this state: `live`, or the snapshot in which a restore has secured etcd's history."""
+    """If no backup has this state: `live`, or a snapshot that 0.7.0 has left."""
     gap: Gap | None = None
     """The time between this state and the accident."""
     whole_accident: LostObjects | None = None
@@ -52,3 +60,19 @@ class WholeState:
     """The deleted objects of which this state lacks the last version."""
     passed_over: tuple[LostObjects, ...] = ()
     """What earlier accidents have deleted, and is still missing."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StateChoice:
+    """`alternatives` is empty if the user can only mean `likely`. Otherwise it has all states to choose from."""
+
+    likely: WholeState
+    accident: Accident | None = None
+    """What has happened after `likely`."""
+    alternatives: tuple[WholeState, ...] = ()
+    deleted_twice: Identity | None = None
+    """An object of which these states have different versions, each of which was deleted."""
+    other_versions: tuple[WholeState, ...] = ()
+    """States with other versions of the named objects, which are too unlikely for a question."""
+    unsearched: str = ""
+    """Why the search for other versions has ended early."""

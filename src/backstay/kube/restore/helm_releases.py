@@ -1,6 +1,7 @@
 """Keeps a Helm release in one piece. If it has a newer revision than the source, all of it goes back, or nothing is replaced.
 
 Otherwise Helm's records would contradict the cluster, and the next `helm upgrade` would start from the wrong values.
+The exception is an object that the user names, such as the Secret whose password an upgrade has replaced.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.additions import HOLD_DATA
 from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.remedies import name_of
 from backstay.kube.restore.steps import Action, Addition, Plan, Step
 from backstay.kube.safe_access import text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
@@ -65,6 +67,11 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
         if advice:
             _hold_back(release, steps, added)
             plan.helm_advice.append(f"{name} {advice}")
+            plan.warnings += [
+                f"{name_of(step.identity)} goes back alone, and the next `helm upgrade` may change it again"
+                for step in steps
+                if step.action is Action.OVERWRITE
+            ]
     _leave_children(plan, {step.reference for step in left_to_helm})
 
 
@@ -116,7 +123,11 @@ def _removed_by_upgrade(release: HelmRelease, steps: list[Step], record: JsonObj
 
 def _hold_back(release: HelmRelease, steps: list[Step], added: list[Addition]) -> None:
     for step in steps:
-        if step.action is Action.OVERWRITE or (step.action is Action.CREATE and revision_of(step.stored)):
+        if revision_of(step.stored):
+            is_held = step.action in (Action.CREATE, Action.OVERWRITE)
+        else:
+            is_held = step.action is Action.OVERWRITE and not step.is_named
+        if is_held:
             _hold_back_step(release, step)
     for addition in added:
         addition.is_pruned, addition.why = False, _ONLY_WHOLE.format(release.name)

@@ -128,11 +128,13 @@ class Restore:
         Claims(plan, self._planner.volumes, is_copy=bool(self._wanted.copied_from)).settle()
         self._remedies.account_for(plan)
         plan.lacks = Lacks(plan, self._objects, self._planner.stored, self._living, self._wanted, self._remedies).find()
-        earlier = self._earlier.objects if self._earlier is not None else {}
+        earlier, before = self._earlier or EarlierChanges({}, "")
         for step in plan.steps:
-            if step.reference in earlier and not step.was_missing and step.action is not Action.CONFLICT:
+            is_settled = step.was_missing or step.is_named or step.action is Action.CONFLICT
+            if step.reference in earlier and not is_settled:
                 step.is_in_doubt = True
-                step.why = f"it was {earlier[step.reference].value} just before the chosen state"
+                change = earlier[step.reference].value
+                step.why = f"it was {change} just before the chosen state; {fragment('--at {}', before)} is before that"
         return plan
 
     def prepare(self, plan: Plan, undo_file: Path) -> None:
@@ -299,13 +301,15 @@ def _require_no_conflicts(plan: Plan, *, has_patches: bool) -> None:
         )
     if fixed := [step for step in conflicts if step.fixed_fields]:
         ways.append(_by_deleting(fixed[0]) if fixed[0].needs_deletion else _by_patching(fixed[0]))
+    if plan.helm_advice:  # only a named object may leave its release
+        ways = [*ways, *plan.helm_advice] if conflicts[0].is_named else plan.helm_advice
     source = "patched backup" if all(step.is_patched for step in conflicts) else "backup"
     names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
     more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
     raise errors.RESTORE_CONFLICT.error(
         f"existing objects differ from the {source}, and were not replaced ({len(conflicts)} in all)",
         why=f"{names}{more}",
-        next_step="\n".join(plan.helm_advice or ways),
+        next_step="\n".join(ways),
     )
 
 

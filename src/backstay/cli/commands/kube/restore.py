@@ -126,10 +126,10 @@ def command(
     with --overwrite. Objects that were added since are listed, also with the exit status 3; --prune deletes them. What is replaced
     or deleted is saved first, in the state directory.
 
-    In a repository, the command reads the state before the latest deletion of objects that you ask for, or before the latest change
-    of those to overwrite. It also searches the history of the running etcd, which it saves first.
-    If that state passes over newer backups because of objects that you did not name, or if an object was
-    deleted twice, it asks. --at chooses a state. You can rerun an interrupted restore.
+    In a repository, the command reads the state before the latest deletion of objects that you ask for, or else before their
+    latest change. It also searches the history of the running etcd, which it first saves as an extra backup.
+    If that state passes over newer backups because of objects that you did not name, or if an object has several plausible
+    versions, it asks. --at chooses a state. You can rerun an interrupted restore.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """
@@ -154,7 +154,7 @@ def command(
     from backstay.kube.restore.restore import Restore
     from backstay.kube.restore.selection import Wanted
     from backstay.kube.restore.steps import Action
-    from backstay.resolve.host_cleanup import UNDO_KEPT_FOR, remove_old_undo_files
+    from backstay.resolve.host_cleanup import UNDO_KEPT_FOR, remove_old_restore_files
     from backstay.resolve.known_keys import KnownKeys
 
     try:
@@ -189,7 +189,7 @@ def command(
         elif into_other_cluster:
             choice = finder.newest()
         elif to_namespace is not None:
-            choice = finder.for_restore(Scope(namespace=namespace), living.present)
+            choice = opened.enter_context(finder.for_restore(Scope(namespace=namespace), living.present))
         else:
             scope = Scope(
                 requests=requests_of(words),
@@ -199,7 +199,7 @@ def command(
                 prunes=prune,
                 excluded=requests_of(exclude),
             )
-            choice = finder.for_restore(scope, living.present)
+            choice = opened.enter_context(finder.for_restore(scope, living.present))
         source, kube, found = choice.source, choice.kube, choice.found
         objects, later = opened.enter_context(kube.with_other(source, missing_in, call.reporting))
         state = StateRead(source, objects, typed, kube.sources.at)
@@ -292,7 +292,7 @@ def command(
             StateDirectory(kube.sources.access.state_directory).kube_restore
             / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
         )
-        remove_old_undo_files(undo_file.parent)
+        remove_old_restore_files(undo_file.parent)
         with using_reserve():
             restore.prepare(plan, undo_file)
         head["undo"] = undo = _undo_command(plan, undo_file, kubeconfig, context)

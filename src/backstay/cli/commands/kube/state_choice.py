@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 import click
 
 from backstay import errors
-from backstay.backups.folder.timestamps import UnclearDate, dated
+from backstay.backups.create.live_snapshot import read_cluster
 from backstay.cli.commands.kube.options import KubeSettings
 from backstay.cli.commands.kube.state_read import restore_command, typed_connection
 from backstay.cli.context import Call
@@ -21,21 +22,26 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import printable
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, arguments, fragment, options, suggest
-from backstay.kube.history.losses import Losses, Present, Scope
-from backstay.kube.history.whole_state import Gap, LostObjects, WholeState
+from backstay.kube.history.edits import last_write
+from backstay.kube.history.losses import Present, Scope
+from backstay.kube.history.state_choice import choose_for_restore
+from backstay.kube.history.whole_state import Gap, LostObjects, StateChoice, Version, WholeState
 from backstay.kube.restore.other_losses import naming, summary
+from backstay.kube.safe_access import text
+from backstay.policy.retention.policy import EXTRA_KEPT
+from backstay.resolve.folder_search import FolderSearch
 from backstay.resolve.folders import is_folder, older_snapshots
-from backstay.resolve.last_whole_state import StateChoice, StateSearch, state_search
-from backstay.resolve.point_in_time import file_of_opened, is_live, names_revision
+from backstay.resolve.history_backup import back_up_history
+from backstay.resolve.last_whole_state import StateSearch, state_search
+from backstay.resolve.point_in_time import is_live, names_revision
 from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
-from backstay.resolve.recent_losses import state_after_file
-from backstay.resolve.secured_history import KEPT_FOR, modification_time
 from backstay.resolve.sources import find_repository
 from backstay.sources.open import LIVE
 from backstay.telemetry.details import tell_detail
 from backstay.text.times import moment_text
 from backstay.text.values import span_text
 
+_MOST_FIELDS = 3
 _SEARCHING = "looking for the last accident"
 
 
@@ -66,6 +72,8 @@ class StateFinder:
         copy_options: Command = NO_COMMAND,
     ) -> None:
         self._copy_options = copy_options
+        self._why_unsaved = ""
+        """Why a restore could not store etcd's history."""
         self._call, self._source, self._cluster_options = call, source, cluster_options
         self.kube = replace(kube, sources=sources_of_cluster(kube.sources, source))
         repository = find_repository(source, kube.sources.access)
@@ -86,95 +94,115 @@ class StateFinder:
 
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
         """The state before the last accident in `scope`, for a command that only reads."""
-        with self._history(present) as history:
-            choice = self._choose(history, scope, present)
+        choice = self._choose(present, lambda search: search.choose(scope, present))
         _warn_of_other_states(choice, self._call.reporting)
         return self._use(choice.likely)
 
-    def for_restore(self, scope: Scope, present: Present) -> ChosenState:
+    @contextmanager
+    def for_restore(self, scope: Scope, present: Present) -> Iterator[ChosenState]:
         """The state before the last accident in `scope`, unless the user has named one. Raises `SourceUnclear`."""
-        if not self.has_choice:
-            self._secure_named_state(present)
-            return self.as_typed()
-        with self._secured_history(present) as history:
-            choice = self._choose(history, scope, present)
-            history.tidy(_recent_sources(choice))
-        return self._use(_ask_for_state(choice, self._call))
 
-    def _secure_named_state(self, present: Present) -> None:
+        def choose(search: StateSearch | FolderSearch) -> StateChoice:
+            if self._copy_options:
+                return search.choose_for_copy(scope, present)
+            return choose_for_restore(search, scope, present)
+
+        if self.has_choice:
+            with self._secured_history(present):
+                yield self._use(_ask_for_state(self._choose(present, choose), self._call))
+        elif self._is_only_in_etcd():
+            with self._secured_history(present):
+                if self._why_unsaved or self._call.dry_run:
+                    self._warn_of_expiry()
+                yield self.as_typed()
+        else:
+            yield self.as_typed()
+
+    def _is_only_in_etcd(self) -> bool:
         """`kube lost` and dry runs print the names of states that only the running etcd has."""
+        if self._source == LIVE:
+            return bool(self.kube.sources.at or self.kube.revision)
         if not names_revision(self.kube.sources.at):
-            return
+            return False
         with self.kube.open(self._source, self._call.reporting) as objects:
-            if not is_live(objects):
-                return
-        with self._secured_history(present) as history:
-            if history.secured is None:
-                self._warn_of_expiry()
+            return is_live(objects)
 
     def _history(self, present: Present | None) -> RecentHistory:
         return RecentHistory(self.kube.sources, self.kube.settings(), self.kube.store_keys, present)
 
     @contextmanager
-    def _secured_history(self, present: Present) -> Iterator[RecentHistory]:
-        """The snapshot stays after an error: fetching a key or mounting a disk takes longer than etcd keeps its history."""
-        with self._history(present) as history:
+    def _secured_history(self, present: Present) -> Iterator[None]:
+        """Keep a snapshot of the running etcd for this block, and store it as an extra backup.
+
+        That comes first, because a question, or fetching a key, can take longer than etcd keeps its history.
+        """
+        with ExitStack() as kept:
             if not self._call.dry_run:
-                history.secure(self._call.reporting)
-            try:
-                yield history
-            finally:
-                if history.secured is not None:
-                    self._call.reporting.note(
-                        f"etcd's history is saved for {span_text(KEPT_FOR)}, or until this host restarts"
-                    )
+                try:
+                    self._secure_history(present, kept)
+                except errors.BackstayError as problem:
+                    self._why_unsaved = problem.what
+            yield
+
+    def _secure_history(self, present: Present, kept: ExitStack) -> None:
+        kube = self.kube
+        with self._history(present) as history, ExitStack() as shown:
+            if history.live is None:
+                return
+            progress = self._call.reporting.watch()
+            shown.callback(progress.finish)
+            taken = self._call.now()
+            scratch = kube.sources.access.scratch()
+            snapshot = kept.enter_context(
+                read_cluster(history.connection, scratch, clock=self._call.clock, progress=progress)
+            )
+            self.kube = replace(kube, sources=replace(kube.sources, live_snapshot=snapshot.path))
+            self._why_unsaved = back_up_history(
+                snapshot, taken, self._source, kube.sources, history.is_of_running_etcd, progress
+            )
+        if not self._why_unsaved:
+            self._call.reporting.note(f"etcd's history is saved in {self._source} for {span_text(EXTRA_KEPT)}")
 
     def _search(self, history: RecentHistory) -> AbstractContextManager[StateSearch]:
         kube = self.kube
         return state_search(kube.sources, self._source, kube.settings(), self._call.reporting, history, kube.store_keys)
 
-    def _choose(self, history: RecentHistory, scope: Scope, present: Present) -> StateChoice:
-        if self._is_folder:
-            choice = self._choose_file(history, scope, present)
-        else:
-            with self._search(history) as search, self._call.reporting.waiting(_SEARCHING):
-                choice = (search.choose_for_copy if self._copy_options else search.choose)(scope, present)
+    @contextmanager
+    def _folder_search(self, history: RecentHistory) -> Iterator[FolderSearch]:
+        sources = self.kube.sources
+        reporting = self._call.reporting
+        of_files = replace(self.kube, sources=replace(sources, cluster=""))
+        older = partial(older_snapshots, self._source, sources.access.unpacking(), reporting, cluster=sources.cluster)
+        with (
+            self.kube.open(self._source, reporting) as newest,
+            FolderSearch(newest, older, lambda file: of_files.open(str(file), reporting), history) as search,
+        ):
+            yield search
+
+    def _choose(self, present: Present, choose: Callable[[StateSearch | FolderSearch], StateChoice]) -> StateChoice:
+        try:
+            with (
+                self._history(present) as history,
+                self._folder_search(history) if self._is_folder else self._search(history) as search,
+                self._call.reporting.waiting(_SEARCHING),
+            ):
+                choice = choose(search)
+        except errors.BackstayError:
+            if self._why_unsaved:
+                self._warn_of_expiry()
+            raise
         if LIVE in _recent_sources(choice):
             self._warn_of_expiry()
+            if self._why_unsaved and not self._is_folder and choice.accident is not None:
+                at = fragment("--at {}", choice.accident.first.revision)
+                self._call.reporting.note(f"to restore from that file, name it as SOURCE, with {at}")
         return choice
 
-    def _choose_file(self, history: RecentHistory, scope: Scope, present: Present) -> StateChoice:
-        """The newest file of the folder that has something lost. An older deletion that nobody has named may be deliberate."""
-        sources, reporting = self.kube.sources, self._call.reporting
-
-        def state_of(kube: KubeSettings, source: str) -> tuple[WholeState, str]:
-            with kube.open(source, reporting) as objects, reporting.waiting(_SEARCHING):
-                file = file_of_opened(objects)
-                state = state_after_file(objects, _saved_time(file), history, scope, present)
-                return replace(state, file=str(file)), str(objects.revision)
-
-        newest, newest_revision = state_of(self.kube, self._source)
-        if newest.accident or newest.passed_over or (self._copy_options and self._file_has(newest.file, scope)):
-            return StateChoice(likely=newest)
-        of_files, until = replace(self.kube, sources=replace(sources, cluster="")), newest.backup_time
-        for file in older_snapshots(self._source, sources.access.unpacking(), reporting, cluster=sources.cluster):
-            state, revision = state_of(of_files, str(file))
-            if state.accident:
-                gap = state.gap and replace(state.gap, until=until, why="no backup has them")
-                state = replace(state, at=state.at or revision, gap=gap)
-                both = (replace(newest, at=newest_revision), state)
-                return StateChoice(likely=state, alternatives=() if state.is_named else both)
-            until = state.backup_time
-        return StateChoice(likely=newest)
-
-    def _file_has(self, file: str, scope: Scope) -> bool:
-        of_file = replace(self.kube, sources=replace(self.kube.sources, cluster=""))
-        with of_file.open(file, self._call.reporting) as objects:
-            return Losses(objects, scope).has_scope()
-
     def _warn_of_expiry(self) -> None:
-        if self._is_folder:
-            file = Path(self._source, f"etcd-{self._call.now():%Y%m%dT%H%M%SZ}.db")
+        if self._why_unsaved:
+            self._call.reporting.note(f"etcd's history is not saved: {self._why_unsaved}")
+        if self._is_folder or self._why_unsaved or self._source == LIVE:
+            file = Path(self._source if self._is_folder else ".", f"etcd-{self._call.now():%Y%m%dT%H%M%SZ}.db")
             save = suggest(OWN, "backstay snapshot save {}{}", file, typed_connection())
         else:
             cluster = options("--cluster", filter(None, [self.kube.sources.cluster]))
@@ -230,16 +258,8 @@ class StateFinder:
 
 
 def _recent_sources(choice: StateChoice) -> set[str]:
-    states = (choice.likely, *choice.alternatives)
+    states = (choice.likely, *choice.alternatives, *choice.other_versions)
     return {one.recent_source for state in states for one in (state, state.newer, *state.passed_over) if one}
-
-
-def _saved_time(file: Path) -> datetime:
-    """A copy has a new modification time, so an earlier time in its name counts."""
-    modified = modification_time(file)
-    with suppress(UnclearDate):
-        return min(modified, dated(file.name, modified).time)
-    return modified
 
 
 def _gap_text(gap: Gap, now: datetime) -> str:
@@ -261,6 +281,8 @@ def _ask_for_state(choice: StateChoice, call: Call) -> WholeState:
     """The state to restore. Raises `SourceUnclear` if nobody can answer; a dry run only warns."""
     _warn_if_unsearched(choice, call.reporting)
     lines, question = [_describe(state) for state in choice.alternatives], _question(choice)
+    if choice.other_versions:
+        call.reporting.note("\n  ".join(["--at chooses another version:", *map(_describe, choice.other_versions)]))
     if not lines:
         return choice.likely
     if call.dry_run:
@@ -270,7 +292,7 @@ def _ask_for_state(choice: StateChoice, call: Call) -> WholeState:
         raise errors.SourceUnclear(
             question,
             why="\n".join(lines),
-            next_step="repeat the command with one of these --at options; --dry-run shows what it would change",
+            next_step="repeat the command with one of these states; --dry-run shows what it would change",
         )
     numbered = [f"  {number}. {line}" for number, line in enumerate(lines, 1)]
     click.echo("\n".join([f"{question[0].upper()}{question[1:]}:", *numbered]), err=True)
@@ -280,7 +302,7 @@ def _ask_for_state(choice: StateChoice, call: Call) -> WholeState:
 
 def _question(choice: StateChoice) -> str:
     if choice.deleted_twice is None:
-        return "the repository has several states that you may mean"
+        return "there are several states that you may mean"
     return printable(f"the object {choice.deleted_twice} was deleted more than once, and its versions differ")
 
 
@@ -312,4 +334,17 @@ def _describe(state: WholeState) -> str:
         place = f"the history in {place}"
     last = "the last stored state" if state.gap else "the last state"
     why = f"{last} before {state.accident}" if state.accident else "the newest state"
-    return printable(f"{place} ({fragment('--at {}', state.at)}): {why}")
+    version = "" if state.version is None else f"\n    it has {printable(_version_text(state.version))}"
+    name = fragment("--at {}", state.at)
+    if state.file:
+        name = fragment("SOURCE {}{}", state.recent_source or state.file, options("--at", filter(None, [state.at])))
+    return printable(f"{place} ({name}): {why}") + version
+
+
+def _version_text(version: Version) -> str:
+    """It names fields, and no values, which may be secret."""
+    obj = version.object
+    written = last_write(obj.json) or text(obj.json, "metadata", "creationTimestamp")
+    when = written.replace("T", " ") or f"revision {obj.mod_revision}"
+    fields = ", ".join(version.fields[:_MOST_FIELDS]) + " and more" * (len(version.fields) > _MOST_FIELDS)
+    return f"{obj.identity.name} as of {when}" + (f", with another {fields}" if fields else "")

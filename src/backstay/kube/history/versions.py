@@ -1,0 +1,101 @@
+"""Judges the versions of existing objects that a chosen state does not have: might the user mean one of them instead?
+
+A version is plausible if its object would be overwritten, and if
+
+* it is the one before the object's last change, or
+* the edit that has ended it is still in effect, and no backup has run between that edit and the chosen state.
+
+So a harmless annotation does not hide the new password before it. A value that was itself replaced later is only listed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from enum import IntEnum
+
+from backstay.kube.helm import revision_of
+from backstay.kube.history.accidents import Accident
+from backstay.kube.history.losses import Loss, Losses, Present
+from backstay.kube.history.whole_state import Version
+from backstay.kube.values import KubernetesObject
+
+
+class Weight(IntEnum):
+    """How much attention the state before an accident deserves."""
+
+    NONE = 0
+    LISTED = 1
+    PLAUSIBLE = 2
+
+
+class VersionReview:
+    """The review of the `objects` of `state`, which lies before the `chosen` accident. Pass the accidents newest first."""
+
+    def __init__(
+        self,
+        chosen: Accident,
+        state: Losses,
+        objects: Sequence[KubernetesObject],
+        present: Present,
+        backups_since: Callable[[Loss], int],
+        *,
+        prunes: bool,
+    ) -> None:
+        self._chosen = chosen
+        self._state = state
+        self._present = present
+        self._backups_since = backups_since
+        self._named = {obj.key for obj in objects if state.is_named_with_type(obj.identity)}
+        self._reaches_unnamed = prunes or len(self._named) < len(objects)
+        self._changed: dict[bytes, set[str]] = {}
+        """The fields that the accidents so far have changed in each object."""
+        differing = {obj.key for obj in objects if state.differs(obj, present(obj))}
+        # Of a whole type, the objects that will be replaced matter. If there are none, the user means another change.
+        relevant = (obj for obj in objects if not differing or obj.key in differing or obj.key in self._named)
+        self._known = {obj.key: [obj] for obj in relevant if not revision_of(obj.json)}
+        """The distinct versions of each object, the chosen one first."""
+
+    def is_too_old(self, accident: Accident, *, has_enough: bool) -> bool:
+        """Whether the review ends before this accident."""
+        has_last_changes = bool(self._changed) and self._named <= self._changed.keys()
+        return self._is_backed_up(accident.last) and has_last_changes and (has_enough or not self._named)
+
+    def weigh(self, accident: Accident) -> tuple[Weight, Version | None]:
+        """The weight of the state before `accident`, and the version that gives it this weight."""
+        hit = [loss for key, loss in accident.versions.items() if key in self._known]
+        weights = [(self._weigh(loss, accident), self._version(loss.object)) for loss in hit]
+        for loss in hit:
+            self._changed.setdefault(loss.object.key, set()).update(self._fields_of(loss))
+        return max(weights, key=lambda pair: pair[0], default=(Weight.NONE, None))
+
+    def chosen_version(self, other: Version | None) -> Version | None:
+        """The version of the same object that the chosen state has."""
+        return None if other is None else self._version(self._known[other.object.key][0])
+
+    def _weigh(self, loss: Loss, accident: Accident) -> Weight:
+        obj = loss.object
+        if not self._state.differs(obj, self._present(obj)):
+            return Weight.NONE
+        is_overwritten = self._state.counts_edits(obj.identity)
+        if is_overwritten and self._reaches_unnamed and accident.first.revision > self._chosen.last.revision:
+            return Weight.PLAUSIBLE  # the chosen state would also undo the work between both accidents
+        if not all(self._state.differs(obj, known.json) for known in self._known[obj.key]):
+            return Weight.NONE
+        self._known[obj.key].append(obj)
+        is_last_change = obj.key not in self._changed
+        if is_overwritten and (is_last_change or (self._is_in_effect(loss) and not self._is_backed_up(loss))):
+            return Weight.PLAUSIBLE
+        return Weight.LISTED
+
+    def _is_in_effect(self, loss: Loss) -> bool:
+        """Whether it has changed a field that no later accident has changed again."""
+        return not self._fields_of(loss) <= self._changed[loss.object.key]
+
+    def _fields_of(self, loss: Loss) -> set[str]:
+        return self._state.differing_fields(loss.object, loss.after or self._present(loss.object))
+
+    def _is_backed_up(self, loss: Loss) -> bool:
+        return self._backups_since(loss) > self._backups_since(self._chosen.first)
+
+    def _version(self, obj: KubernetesObject) -> Version:
+        return Version(object=obj, fields=tuple(sorted(self._state.differing_fields(obj, self._present(obj)))))

@@ -1,0 +1,60 @@
+"""The snapshots of etcd's history that `kube restore` of 0.7.0 has left on a host. They are read until they expire.
+
+STATE/kube-restore/etcd-<time>.db.age
+/dev/shm/backstay-<uid>/history.key       in memory: after a restart of the host, nobody can read the snapshots
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+from backstay.durable.state_directory import KUBE_RESTORE
+from backstay.runtime import machine
+from backstay.snapshot.opened import Unpacking
+
+_KEPT_FOR = timedelta(days=7)
+_PATTERN = "etcd-*.db.age"
+
+
+def with_legacy_key(unpacking: Unpacking, file: Path) -> Unpacking:
+    """`unpacking` for `file`, with the key if it is such a snapshot."""
+    return replace(unpacking, identities=_identities) if file.match(f"{KUBE_RESTORE}/{_PATTERN}") else unpacking
+
+
+def legacy_files(directory: Path) -> list[Path]:
+    """The snapshots, newest first."""
+    with suppress(OSError):
+        return sorted(directory.glob(_PATTERN), reverse=True)
+    return []
+
+
+def remove_expired(directory: Path) -> None:
+    """Remove the snapshots that are older than seven days."""
+    with suppress(OSError):
+        for file in legacy_files(directory):
+            if datetime.now(UTC) - modification_time(file) > _KEPT_FOR:
+                file.unlink()
+
+
+def modification_time(file: Path) -> datetime:
+    """When a snapshot was written. Raises `OSError`."""
+    return datetime.fromtimestamp(file.stat().st_mtime, UTC)
+
+
+def _identities() -> Sequence[Any]:
+    """The key of this user, unless the host has restarted. Everybody may write to /dev/shm, so the directory is checked."""
+    from backstay.crypto.identity_files import read_age_identities
+
+    file = machine.shared_memory() / f"backstay-{os.geteuid()}" / "history.key"
+    with suppress(OSError):
+        found = file.parent.lstat()
+        if (found.st_uid, found.st_mode & ~stat.S_ISGID) == (os.geteuid(), stat.S_IFDIR | 0o700):
+            return read_age_identities([(str(file), file.read_text(encoding="ascii"))])
+    return ()
