@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from backstay import errors
+from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.errors.findings import Severity
 from backstay.etcd.messages.results import HashKV
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.inspect import inspect_database
-from backstay.snapshot.save import HashSource, SaveReport, Verdict, save
+from backstay.snapshot.save import HashSource, SaveReport, Verdict, save, saved_without_name
 from backstay.snapshot.save.hash_check import answers_only_of
+from backstay.telemetry import SilentProgress
 from backstay.text.values import Revision
 from tests.support.backups.snapshot_saves import OTHER_ID, SteppingClock, answering, content_of, source_of
 
@@ -67,6 +71,29 @@ def test_a_diverged_member_is_named_and_nothing_is_kept(tmp_path: Path) -> None:
     assert odd.endpoint in caught.value.where
     assert "--skip-other-members" in caught.value.next_step
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_large_backup_does_not_stall_its_member_and_still_finds_a_diverged_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """etcd answers no write while it computes HashKV."""
+    monkeypatch.setattr(sys.modules[save.__module__], "_QUICKLY_HASHED_BYTES", len(CONTENT) // 2)
+    ask = mock.Mock(wraps=answering(CONTENT).ask)
+    own = replace(answering(CONTENT), ask=ask)
+
+    def back_up(offset: int) -> SaveReport:
+        source = source_of(CONTENT, own=own, others=(answering(CONTENT, member_id=OTHER_ID, offset=offset),))
+        with saved_without_name(
+            tmp_path, source, disk=LocalDisk(), clock=SteppingClock(), progress=SilentProgress()
+        ) as report:
+            return report
+
+    assert [(each.member_id, each.verdict) for each in back_up(0).comparisons] == [(OTHER_ID, Verdict.SAME)]
+    with pytest.raises(errors.MembersDisagree):
+        back_up(1)
+    assert not ask.called
+    saved(tmp_path, own=own)
+    assert ask.called
 
 
 @pytest.mark.parametrize("ahead", [1, 2, REVISION - COMPACTED])

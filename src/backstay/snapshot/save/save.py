@@ -42,6 +42,12 @@ MODE = 0o600
 """Only the owner may read a snapshot, because it contains every Secret of the cluster."""
 _PAUSES = (0.5, 2.0, 4.0)
 """The seconds before each new attempt, if a follower has sent a snapshot that lags."""
+_QUICKLY_HASHED_BYTES = 128 << 20
+"""A member answers no write while it computes HashKV, for about half a second for each GiB.
+
+So above this size, a backup does not ask the member that has sent the snapshot. It would hash the very pages whose SHA-256 it has
+just sent. The hashes of the other members are independent evidence, and are always compared.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,6 +205,7 @@ def _fetch(
                 clock=clock,
                 progress=progress,
                 classifies=beside is not None,
+                asks_source=is_kept or received.size <= _QUICKLY_HASHED_BYTES,
             )
             _refuse_outdated(source, proof.inspection.current_revision)
         progress.finish()

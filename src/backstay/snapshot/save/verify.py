@@ -55,7 +55,7 @@ MEMBER_NOT_COMPARED = findings.declare(
 
 @dataclass(frozen=True, slots=True)
 class SaveProof:
-    """The inspection, its checks, and the comparisons with members, beginning with the copied member."""
+    """The inspection, its checks, and the comparisons with members, beginning with the copied member if it was asked."""
 
     inspection: Inspection
     reached: Level
@@ -73,15 +73,20 @@ def prove(
     clock: Clock,
     progress: Progress,
     classifies: bool = False,
+    asks_source: bool = True,
 ) -> SaveProof:
     """Verify the file at `path`, whose SHA-256 has been compared already. `classifies` is passed to `inspect`.
+
+    Without `asks_source`, only the `others` compute their hashes.
 
     Raises `SNAPSHOT_INVALID` if the file is damaged or its hash differs from the hash of the copied member, and
     `MEMBERS_DISAGREE` if another member has different keys.
     """
     try:
         with open_file(path) as store:
-            return _prove(store, source, others, etcd_version, clock, progress, classifies=classifies)
+            return _prove(
+                store, source, others, etcd_version, clock, progress, classifies=classifies, asks_source=asks_source
+            )
     except FormatError as problem:
         raise _refused(f"{problem.what} ({problem.where})", source) from problem
 
@@ -95,9 +100,11 @@ def _prove(
     progress: Progress,
     *,
     classifies: bool,
+    asks_source: bool,
 ) -> SaveProof:
     revision, compact_revision = store.revision, store.compact_revision
-    with hash_check.asking((source, *others), revision, compact_revision, clock) as answers:
+    asked = (source, *others) if asks_source else others
+    with hash_check.asking(asked, revision, compact_revision, clock) as answers:
         inspection = inspect(
             store, with_trailer=False, with_hash_kv=CURRENT_RULE, classifies=classifies, progress=progress
         )
@@ -110,9 +117,10 @@ def _prove(
             raise _refused("\n".join([*map(str, damage[:_SHOWN]), *more]), source)
         file_hash = _hashes_of(store, inspection)
         compared = [hash_check.compare(answer.result(), revision, compact_revision, file_hash) for answer in answers]
-    _refuse_differences(source, compared[0], compared[1:])
+    own = compared[0] if asks_source else None
+    _refuse_differences(source, own, compared)
     found = [finding for finding in found if finding.code != consistency.RELEASE_SUSPECT.code]
-    found += _doubts(source, inspection, etcd_version, compared)
+    found += _doubts(source, inspection, etcd_version, own, compared)
     return SaveProof(inspection, reached(checks, Level.COHERENT), tuple(checks), tuple(compared), tuple(found))
 
 
@@ -130,8 +138,8 @@ def _hashes_of(store: OpenedStore, inspection: Inspection) -> hash_check.FileHas
     return file_hash
 
 
-def _refuse_differences(source: HashSource, own: Comparison, others: Sequence[Comparison]) -> None:
-    if own.verdict is Verdict.DIFFERENT:
+def _refuse_differences(source: HashSource, own: Comparison | None, compared: Sequence[Comparison]) -> None:
+    if own is not None and own.verdict is Verdict.DIFFERENT:
         raise errors.SNAPSHOT_INVALID.error(
             "the keys in the new snapshot differ from those of the member that sent it",
             where=str(source),
@@ -139,7 +147,7 @@ def _refuse_differences(source: HashSource, own: Comparison, others: Sequence[Co
             next_step="save from another member. Also check that all members have the same data: run `sudo backstay doctor` on "
             "the host of a member",
         )
-    different = [comparison for comparison in others if comparison.verdict is Verdict.DIFFERENT]
+    different = [comparison for comparison in compared if comparison.verdict is Verdict.DIFFERENT]
     if different:
         raise errors.MEMBERS_DISAGREE.error(
             f"not all members have the same keys as {source}",
@@ -152,14 +160,18 @@ def _refuse_differences(source: HashSource, own: Comparison, others: Sequence[Co
 
 
 def _doubts(
-    source: HashSource, inspection: Inspection, etcd_version: str, compared: Sequence[Comparison]
+    source: HashSource,
+    inspection: Inspection,
+    etcd_version: str,
+    own: Comparison | None,
+    compared: Sequence[Comparison],
 ) -> list[Finding]:
     doubts: list[Finding] = []
     if etcd_version and any(consistency.check_release(inspection, etcd_version)):
         doubts.append(MEMBER_RELEASE_SUSPECT.at(str(source), f"the member runs etcd {etcd_version}"))
-    for position, comparison in enumerate(compared):
+    for comparison in compared:
         if comparison.verdict is Verdict.NOT_COMPARED:
-            kind = MEMBER_NOT_COMPARED if position else HASH_NOT_COMPARED
+            kind = HASH_NOT_COMPARED if comparison is own else MEMBER_NOT_COMPARED
             doubts.append(kind.at(comparison.endpoint, comparison.why))
     return doubts
 
