@@ -110,7 +110,9 @@ def _sealed_again(records: Iterable[Item], sealing: Sealing) -> Iterator[Item]:
         if len(name) == mvcc.KEY_SIZE:
             item = mvcc.decode_key_value(encoded)
             value = sealing.renewed(item.key, item.value)
-            if value is not item.value:
+            if not item.key:
+                encoded = b""  # the record of a raised revision is valid only while it is empty
+            elif value is not item.value:
                 _, encoded = mvcc.encode_record(Record(mvcc.decode_revision(name), item._replace(value=value)))
         yield name, encoded
 
