@@ -156,5 +156,8 @@ def _is_path(word: str) -> bool:
 
 
 def _plain(line: str) -> str:
+    line = re.sub(
+        r"(?<= \d\d:\d\d):\d\d\b", "", line
+    )  # the backups of a scene may share a minute, and then show seconds
     words = _DATES.sub("1", " ".join(line.split()))
     return words if words == ELISION else _UNITS.sub("# B", re.sub(r"#(\.#)?", "#", _NUMBERS.sub("#", words)))

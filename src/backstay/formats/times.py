@@ -15,8 +15,8 @@ A time without an offset is in UTC.
 
     now, 2h, 3 days ago, an hour ago
     yesterday, friday                     the whole day; `last friday` if today is a Friday
-    yesterday 07:05, friday at 6 pm       that moment
-    18:00                                 the last time that a clock showed it
+    yesterday 07:05, friday at 6 pm       that moment, or the backup of that minute
+    18:00, 18:00:06 UTC                   the last time that a clock showed it
     29 Dec, 29 Dec 02:00 UTC              as the commands print it: that day or minute, in the last year that had it
     before 2026-10-01, before friday      the moment before this day
 """
@@ -31,7 +31,7 @@ from backstay.formats.date_formats import with_24_hours, with_iso_date
 
 _DAYS = {"today": 0, "yesterday": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_CLOCK = re.compile(r"(?:at )?(\d{1,2}):(\d\d)")
+_CLOCK = re.compile(r"(?:at )?(\d{1,2}):(\d\d)(?::(\d\d))?(?: utc|z)?")
 _WITHOUT_YEAR = re.compile(r"(\d\d? [a-z]{3,9})((?: \d\d?:\d\d(?::\d\d)?(?: utc)?)?)")
 _SAME = re.compile(r"(?:as of|at|on|from) ")
 """Words before a time that do not change its meaning."""
@@ -49,6 +49,16 @@ class Span(NamedTuple):
 
     begin: datetime
     length: timedelta
+    precision: timedelta = timedelta(0)
+    """For a moment on the clock: the minute or second that is printed as this time."""
+
+    def names(self, time: datetime) -> bool:
+        """Whether `time` is printed like this. `02:00` names the backup of 02:00:06, and not the one of the night before."""
+        return timedelta(0) <= time - self.begin < (self.length or self.precision)
+
+    def admits(self, time: datetime) -> bool:
+        """Whether a backup of `time` may be meant: it is named, or it was made before this moment."""
+        return self.names(time) or (not self.length and time <= self.begin)
 
 
 def read_time(text: str) -> Span | None:
@@ -98,7 +108,7 @@ def read_relative(text: str, now: datetime) -> Span | None:
         return Span(now, timedelta(0))
     if clock := _CLOCK.fullmatch(plain):
         today = _at_clock(_midnight(now), clock)
-        return Span(today if today <= now else today - timedelta(days=1), timedelta(0))
+        return today if today.begin <= now else _at_clock(_midnight(now) - timedelta(days=1), clock)
     if (date := _WITHOUT_YEAR.fullmatch(plain)) and (span := read_time(f"{date[1]} {now.year}{date[2]}")):
         return span if span.begin.date() <= now.date() else read_time(f"{date[1]} {now.year - 1}{date[2]}")
     word, _, rest = plain.removeprefix("last ").partition(" ")
@@ -107,7 +117,7 @@ def read_relative(text: str, now: datetime) -> Span | None:
         if not rest:
             return Span(midnight, timedelta(days=1))
         clock = _CLOCK.fullmatch(rest)
-        return None if clock is None else Span(_at_clock(midnight, clock), timedelta(0))
+        return None if clock is None else _at_clock(midnight, clock)
     from backstay.formats.durations import read_length  # it loads `fractions` and `decimal`
 
     try:
@@ -121,8 +131,9 @@ def _midnight(now: datetime) -> datetime:
     return now.astimezone(UTC).replace(hour=0, minute=0, second=0, microsecond=0)
 
 
-def _at_clock(midnight: datetime, clock: re.Match[str]) -> datetime:
-    return midnight.replace(hour=int(clock[1]), minute=int(clock[2]))
+def _at_clock(midnight: datetime, clock: re.Match[str]) -> Span:
+    moment = midnight.replace(hour=int(clock[1]), minute=int(clock[2]), second=int(clock[3] or 0))
+    return Span(moment, timedelta(0), precision=timedelta(seconds=1 if clock[3] else 60))
 
 
 def _days_ago(word: str, now: datetime, *, is_last: bool) -> int | None:

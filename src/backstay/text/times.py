@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from backstay.text.values import span_text
@@ -18,6 +19,12 @@ def day_text(time: datetime, now: datetime) -> str:
 def moment_text(time: datetime, now: datetime, *, seconds: bool = False) -> str:
     """A time such as `29 Dec 02:00`."""
     return f"{day_text(time, now)} {time:{'%H:%M:%S' if seconds else '%H:%M'}}"
+
+
+def need_seconds(times: Iterable[datetime]) -> bool:
+    """Whether two of `times` share a minute. Without seconds, `--at` would take both for the later one."""
+    distinct = set(times)
+    return len({time.replace(second=0, microsecond=0) for time in distinct}) < len(distinct)
 
 
 def age_text(age: timedelta) -> str:

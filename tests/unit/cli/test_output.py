@@ -18,7 +18,7 @@ from backstay.cli.output.progress_bar import BarProgress
 from backstay.cli.output.reporter import JsonProgress, ProgressMode, Reporting
 from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.errors.findings import Finding, Severity
-from backstay.formats.times import read_relative, read_time
+from backstay.formats.times import Span, read_relative, read_time
 from backstay.telemetry.progress import SilentProgress
 from backstay.text.times import age_text, moment_text
 from backstay.text.values import span_text
@@ -158,7 +158,7 @@ def test_a_time_on_the_screen_can_be_given_to_at(day: tuple[int, int, int], text
     time, now = datetime(*day, 2, 0, tzinfo=UTC), datetime(2027, 1, 4, tzinfo=UTC)
     assert text in (moment_text(time, now), moment_text(time, time))
     for typed in (text, f"{text} UTC"):
-        assert (read_time(typed) or read_relative(typed, now)) == (time, timedelta(minutes=1))
+        assert (read_time(typed) or read_relative(typed, now)) == Span(time, timedelta(minutes=1))
 
 
 def test_cursor_control_characters_are_escaped() -> None:

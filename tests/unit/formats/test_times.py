@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from backstay.formats.times import lacks_offset, read_relative, read_time
+from backstay.formats.times import Span, lacks_offset, read_relative, read_time
 
 MOMENT = datetime(2026, 10, 1, 17, tzinfo=UTC)
 SECOND = timedelta(seconds=1)
@@ -38,12 +38,12 @@ SECOND = timedelta(seconds=1)
     ],
 )
 def test_the_same_time_is_read_from_every_spelling(text: str, length: timedelta) -> None:
-    assert read_time(text) == (MOMENT, length)
+    assert read_time(text) == Span(MOMENT, length)
 
 
 def test_a_day_and_an_hour_are_all_of_it() -> None:
-    assert read_time("2026-10-01") == (MOMENT.replace(hour=0), timedelta(days=1))
-    assert read_time("2026-10-01T17") == (MOMENT, timedelta(hours=1))
+    assert read_time("2026-10-01") == Span(MOMENT.replace(hour=0), timedelta(days=1))
+    assert read_time("2026-10-01T17") == Span(MOMENT, timedelta(hours=1))
 
 
 @pytest.mark.parametrize("text", ["", "latest", "120431", "5d1c9f3a-12", "20261001-12", "17:00", "may-1-2026", "mon"])
@@ -64,7 +64,7 @@ def test_a_time_that_no_calendar_has_is_said(text: str) -> None:
 def test_an_ambiguous_time_is_refused_with_the_right_spelling(text: str, spelling: str) -> None:
     with pytest.raises(ValueError, match=spelling):
         read_time(text)
-    assert read_time("10/31/2026") == (MOMENT.replace(day=31, hour=0), timedelta(days=1))
+    assert read_time("10/31/2026") == Span(MOMENT.replace(day=31, hour=0), timedelta(days=1))
 
 
 @pytest.mark.parametrize(

@@ -38,13 +38,17 @@ class Wanted(NamedTuple):
     @property
     def end(self) -> datetime | None:
         """The first time that is too late; None if no time was named."""
-        return None if self.span is None else self.span.begin + (self.span.length or timedelta(microseconds=1))
+        return (
+            None
+            if self.span is None
+            else self.span.begin + (self.span.length or self.span.precision or timedelta(microseconds=1))
+        )
 
     def fits(self, file: SnapshotFile) -> bool:
         """Whether `file` is within the period, or not after the moment, that was named."""
-        if self.span is None or self.end is None:
+        if self.span is None:
             return self.revision is None or file.revision == self.revision
-        return file.time < self.end and (not self.span.length or file.time >= self.span.begin)
+        return self.span.admits(file.time)
 
 
 NEWEST = Wanted()

@@ -37,6 +37,7 @@ from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.folders import is_folder
 from backstay.text.plural import counted
+from backstay.text.times import need_seconds
 from backstay.text.values import size_text
 
 _Known: TypeAlias = tuple[Manifest, PointFacts | None, Verified, tuple[str, ...]]
@@ -126,10 +127,11 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
 
 
 def _backups_table(known: Sequence[_Known], failed: Collection[str], place: str) -> str:
+    seconds = need_seconds(manifest.time for manifest, *_ in known)
     rows = [
         (
             manifest.id,
-            time_cell(manifest.time),
+            time_cell(manifest.time, seconds=seconds),
             manifest.cluster,
             facts.revision if facts is not None else SEALED,
             facts.keys if facts is not None else SEALED,

@@ -22,6 +22,7 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.verify import Level
 from backstay.text.plural import counted
+from backstay.text.times import need_seconds
 from backstay.text.values import size_text
 
 _HEADER = ("FILE", Cell("TIME", "TIME (UTC)"), "TIME FROM", "CLUSTER", "REVISION", "KEYS", "SIZE", "RESULT", "WHY")
@@ -97,10 +98,11 @@ def _text(found: Survey, files: Sequence[SnapshotFile], folder: Path | None, new
     def result(file: SnapshotFile) -> str:
         return _FOREIGN if found.is_foreign(file) and len(files) == len(found.files) else file.outcome.value
 
+    seconds = need_seconds(file.time for file in files)
     rows = [
         (
             name(file),
-            time_cell(file.time),
+            time_cell(file.time, seconds=seconds),
             file.time_source.value,
             cluster.name if (cluster := found.cluster_of(file)) else "-",
             "-" if file.revision is None else file.revision,

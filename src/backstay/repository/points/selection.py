@@ -10,7 +10,7 @@
     2026-11-25T00:10:07       a second; if no backup was made in it, the archive may have the revision of that second
     20261125                  the day, if the revisions of all points are lower than this number
     yesterday                 the newest point of that day
-    yesterday 07:00, 2h       the data at that moment; `2h` is two hours ago
+    yesterday 07:00, 2h       the backup of that minute, else the data at that moment; `2h` is two hours ago
     before 2026-11-25         the data at the end of the day before; also `before friday`
     before-delete:KEY         the last state before the deletion of the key began (`before_delete`)
 
@@ -251,14 +251,15 @@ def _span(wanted: str, read: Callable[[str], Span | None] = read_time) -> Span |
 
 
 def _at_time(points: Sequence[Manifest], wanted: str, span: Span, timeline: Timeline | None, now: datetime) -> State:
-    begin, width = span
+    begin = span.begin
+    width = span.length
     step = ""
     if begin > now + _MOST_OFFSET:
         step = "this time is in the future: check the date"
     elif begin > now:
         step = f"a time without an offset is in UTC, where it is now {now:%H:%M}; for a local time, add the offset, as in +02:00"
-    fitting = [point for point in points if (begin <= point.time < begin + width if width else point.time <= begin)]
-    if timeline is not None and timeline.has_archive and not (fitting and width):
+    fitting = [point for point in points if span.admits(point.time)]
+    if timeline is not None and timeline.has_archive and not (fitting and span.names(fitting[-1].time)):
         return _in_archive(timeline, wanted, span, fitting[-1] if fitting else None, step, now)
     if fitting:
         return State(fitting[-1])
