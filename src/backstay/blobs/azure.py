@@ -27,6 +27,7 @@ from backstay.blobs.endpoint import authority_of, first_of, invalid, is_plain_ht
 from backstay.blobs.error_responses import ServiceCodes
 from backstay.blobs.interface import Answer
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
+from backstay.https.proxies import proxy_variables
 
 if TYPE_CHECKING:
     from obstore.store import AzureConfig
@@ -88,6 +89,7 @@ class AzureOptions:
     authority_host: str = ""
     allow_http: bool = False
     authority: bytes = field(default=b"", repr=False)  # PEM of a private certificate authority
+    proxies: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 class AzureBlobStore(ObjectBlobStore):
@@ -150,6 +152,7 @@ def azure_options(
         authority_host=environment.get("AZURE_AUTHORITY_HOST", ""),
         allow_http=allow_http,
         authority=authority_of(parameters, environment),
+        proxies=proxy_variables(environment),
     )
 
 
@@ -188,5 +191,7 @@ def _container(options: AzureOptions, *, retries: int) -> AzureStore:
             config |= {"credential_type": "workload_identity", "federated_token_file": options.token_file}
         else:
             config["credential_type"] = "managed_identity"
-    client = client_options(allow_http=options.allow_http, authority=options.authority)
+    client = client_options(
+        config["endpoint"], options.proxies, allow_http=options.allow_http, authority=options.authority
+    )
     return AzureStore(options.container, config=config, client_options=client, retry_config=retry_config(retries))

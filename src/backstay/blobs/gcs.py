@@ -27,6 +27,7 @@ from backstay.blobs.endpoint import authority_of, first_of, is_plain_http, unrea
 from backstay.blobs.error_responses import ServiceCodes
 from backstay.blobs.interface import Answer
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
+from backstay.https.proxies import proxy_variables
 
 if TYPE_CHECKING:
     from obstore.store import GCSConfig
@@ -70,6 +71,7 @@ class GcsOptions:
     credentials_file: str = ""
     allow_http: bool = False
     authority: bytes = field(default=b"", repr=False)  # PEM of a private certificate authority
+    proxies: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 class GcsBlobStore(ObjectBlobStore):
@@ -103,7 +105,16 @@ def gcs_options(bucket: str, prefix: str, parameters: Mapping[str, str], environ
         except OSError as problem:
             raise unreadable("GOOGLE_APPLICATION_CREDENTIALS", credentials_file, problem) from problem
     authority = authority_of(parameters, environment)
-    return GcsOptions(bucket, prefix, endpoint.rstrip("/"), token, credentials_file, allow_http, authority)
+    return GcsOptions(
+        bucket,
+        prefix,
+        endpoint.rstrip("/"),
+        token,
+        credentials_file,
+        allow_http,
+        authority,
+        proxy_variables(environment),
+    )
 
 
 def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
@@ -113,7 +124,9 @@ def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
         config["bearer_token"] = options.token
     if options.credentials_file:
         config["application_credentials"] = options.credentials_file
-    client = client_options(allow_http=options.allow_http, authority=options.authority)
+    client = client_options(
+        options.endpoint or GOOGLE, options.proxies, allow_http=options.allow_http, authority=options.authority
+    )
     try:
         return GCSStore(options.bucket, config=config, client_options=client, retry_config=retry_config(retries))
     except BaseError as problem:

@@ -179,6 +179,7 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
         from backstay.blobs.s3.object_lock import MODES
         from backstay.blobs.s3.store import S3BlobStore, S3Options
         from backstay.https.aws_credentials import AwsCredentials
+        from backstay.https.proxies import proxy_variables
     except ImportError as problem:
         from backstay.blobs.hints import missing_driver
 
@@ -225,7 +226,8 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
             path_style=path_style,
             allow_http=allow_http,
             checksum="" if checksum == "NONE" else checksum,
-            authority=authority_of(parameters, environment, "AWS_CA_BUNDLE"),
+            authority=authority_of(parameters, {"AWS_CA_BUNDLE": credentials.ca_bundle()}, "AWS_CA_BUNDLE"),
+            proxies=proxy_variables(environment),
             lock_mode=mode,
             encryption=encryption,
             encryption_key=parameters.get("sse-key", ""),

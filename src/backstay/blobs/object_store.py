@@ -12,7 +12,7 @@ module repeats only the upload of a single part; `RetryingStore` repeats all oth
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import chain
 from typing import TYPE_CHECKING, Any, TypeAlias
@@ -39,6 +39,7 @@ from backstay.blobs.interface import (
     sorted_by_name,
     unlockable,
 )
+from backstay.https.proxies import direct_hosts, named_proxy
 
 if TYPE_CHECKING:
     from obstore import ObjectMeta
@@ -272,11 +273,13 @@ class ObjectBlobStore:
         return refusal(problem, self._service, asked)
 
 
-def client_options(*, allow_http: bool, authority: bytes = b"", relay: str = "") -> ClientConfig:
+def client_options(
+    endpoint: str, proxies: Mapping[str, str], *, allow_http: bool, authority: bytes = b"", relay: str = ""
+) -> ClientConfig:
     """The HTTP options for the client of every driver.
 
     `authority` is the PEM of a private CA. `relay` is the address of a local proxy that uses TLS; the client itself then uses plain
-    HTTP.
+    HTTP. `proxies` are the variables that name a proxy: obstore would see only those of the process, and not the saved ones.
     """
     options: Any = {
         "allow_http": allow_http,
@@ -289,6 +292,8 @@ def client_options(*, allow_http: bool, authority: bytes = b"", relay: str = "")
         options["root_certificate"] = authority
     if relay:
         options |= {"proxy_url": relay, "allow_http": True}
+    elif proxy := named_proxy(endpoint, proxies):
+        options |= {"proxy_url": proxy, "proxy_excludes": direct_hosts(proxies)}
     chosen: ClientConfig = options
     return chosen
 

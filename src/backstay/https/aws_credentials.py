@@ -95,9 +95,15 @@ class AwsCredentials:
             return f"https://{name}.dualstack.{region}.{domain}"
         return f"https://{name}.{region}.{_DUAL_STACK_DOMAINS.get(domain, domain)}"
 
+    def ca_bundle(self) -> str:
+        """The file with the CAs that a variable or the profile names; empty for those of the machine."""
+        return os.path.expanduser(self._setting("AWS_CA_BUNDLE"))
+
     def _is_on(self, name: str) -> bool:
-        text = self._environment.get(name) or (self._profile.settings.get(name, "") if self._profile else "")
-        return text.lower() == "true"
+        return self._setting(name).lower() == "true"
+
+    def _setting(self, name: str) -> str:
+        return self._environment.get(name) or (self._profile.settings.get(name, "") if self._profile else "")
 
     @cached_property
     def _profile(self) -> ExpiringCredentials | None:

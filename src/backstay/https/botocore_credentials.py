@@ -40,9 +40,9 @@ def find_credentials() -> dict[str, object]:
 
 
 def _address_settings(session: botocore.session.Session) -> dict[str, str]:
-    """What the profile says about the addresses of services, by the names of the variables that would override it."""
+    """What the profile says about the connections to services, by the names of the variables that would override it."""
     profile = session.get_scoped_config()
-    settings = {f"AWS_{name.upper()}": profile[name] for name in _OF_ADDRESSES if name in profile}
+    settings = {f"AWS_{name.upper()}": profile[name] for name in (*_OF_ADDRESSES, "ca_bundle") if name in profile}
     for service, own in session.full_config.get("services", {}).get(profile.get("services"), {}).items():
         settings[f"AWS_ENDPOINT_URL_{service.upper()}"] = own.get("endpoint_url", "")
     return settings

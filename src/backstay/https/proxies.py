@@ -19,6 +19,10 @@ from backstay.https.loopback import is_loopback
 _LONGEST_ANSWER = 16 << 10
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 
+PROXY_VARIABLES = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "https_proxy", "http_proxy", "all_proxy")
+NO_PROXY_VARIABLES = ("NO_PROXY", "no_proxy")
+_NEVER_PROXIED = "localhost,127.0.0.0/8,::1,169.254.0.0/16,metadata.google.internal"
+
 
 class UnsupportedProxy(Exception):
     """An environment variable names a proxy of a kind that is not supported."""
@@ -30,6 +34,17 @@ class Proxy(NamedTuple):
     host: str
     port: int
     headers: Mapping[str, str]
+
+
+def proxy_variables(environment: Mapping[str, str]) -> dict[str, str]:
+    """The settings for proxies in `environment`. A program may pass only credentials; then those of its process count."""
+    chosen = environment if any(map(environment.get, PROXY_VARIABLES)) else {**os.environ, **environment}
+    return {name: chosen[name] for name in (*PROXY_VARIABLES, *NO_PROXY_VARIABLES) if name in chosen}
+
+
+def direct_hosts(environment: Mapping[str, str]) -> str:
+    """The hosts that get no proxy, as a list for a client that also asks other servers for its tokens."""
+    return ",".join(filter(None, (_NEVER_PROXIED, _value("no_proxy", environment))))
 
 
 def named_proxy(address: str, environment: Mapping[str, str]) -> str:

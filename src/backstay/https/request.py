@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import http.client
+import os
 import ssl
 from collections.abc import Mapping
 from urllib.parse import SplitResult, urlsplit
 
 from backstay.https.connection import HTTP_FAILURES, HttpResponse, http_connection, send_once
-from backstay.https.proxies import Proxy, UnsupportedProxy, proxy_for
+from backstay.https.proxies import Proxy, UnsupportedProxy, proxy_for, proxy_variables
 
 TIMEOUT_SECONDS = 10.0
 LARGEST_ANSWER = 1 << 20
@@ -27,13 +28,14 @@ def exchange(
     authority: str = "",
     authority_pem: str = "",
     timeout: float = TIMEOUT_SECONDS,
+    environment: Mapping[str, str] = os.environ,
 ) -> HttpResponse:
     """Send one request. The CAs in the file `authority` or in `authority_pem` replace the machine's CAs. Raises `NoAnswer`."""
     parts = urlsplit(address)
     if parts.hostname is None:
         raise NoAnswer("the address has no host")
     try:
-        proxy = proxy_for(address)
+        proxy = proxy_for(address, proxy_variables(environment))
         trusted = client_context(authority, authority_pem) if parts.scheme == "https" else None
         target = f"{parts.path or '/'}{f'?{parts.query}' if parts.query else ''}"
         if proxy is not None and trusted is None:  # a plain http request to a proxy has the complete URL

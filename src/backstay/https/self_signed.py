@@ -18,6 +18,8 @@ from urllib.parse import urlsplit
 
 from cryptography import x509
 
+from backstay.https.proxies import Proxy, tunnel
+
 CONNECT_SECONDS = 10.0
 _PIECE = 1 << 18
 
@@ -57,7 +59,8 @@ def _names(certificate: x509.Certificate) -> set[str]:
 class Relay:
     """Listens on a port of its own, from its creation until `close`."""
 
-    def __init__(self, server: str, authority_pem: bytes) -> None:
+    def __init__(self, server: str, authority_pem: bytes, proxy: Proxy | None) -> None:
+        self._proxy = proxy
         url = urlsplit(server)
         self._server = (url.hostname or "", url.port or 443)
         # Not `create_default_context`: newer Pythons reject certificates without some extensions, which self-made ones often lack.
@@ -81,10 +84,16 @@ class Relay:
                 return
             threading.Thread(target=self._carry, args=(client,), name="backstay-relay", daemon=True).start()
 
+    def _connect(self) -> socket.socket:
+        if self._proxy is None:
+            return socket.create_connection(self._server, timeout=CONNECT_SECONDS)
+        host, port = self._server
+        return tunnel(self._proxy, f"[{host}]:{port}" if ":" in host else f"{host}:{port}", CONNECT_SECONDS)
+
     def _carry(self, client: socket.socket) -> None:
         """Forward both directions on one thread, because two threads must not use a TLS connection at once."""
         with client, contextlib.suppress(OSError):
-            plain = socket.create_connection(self._server, timeout=CONNECT_SECONDS)
+            plain = self._connect()
             for side in (client, plain):
                 side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             with (

@@ -130,17 +130,25 @@ class Access:
 
         Another storage gets them only in a recovery, which may lack backstay.toml. Those of maintenance need an identity.
         """
-        if not (files := self._variable_files()):
+        if not (files := self.credential_files(location)):
             return self.environment
+        from backstay.resolve.saved_credentials import with_saved_variables
+
+        return with_saved_variables(self.environment, files)
+
+    def credential_files(self, location: str | Location) -> list[Path]:
+        """The files from which `credentials` come."""
+        if not (files := self._variable_files()):
+            return []
         from backstay.blobs import parse_location
-        from backstay.resolve.saved_credentials import deployments_using, with_saved_variables
+        from backstay.resolve.saved_credentials import deployments_using
 
         where = parse_location(location) if isinstance(location, str) else location
         names = deployments_using(configuration, where) if (configuration := self.find_configuration()) else []
         if self.is_given:
             names += [f"{name}-maintain" for name in names]
         own = [file for name in names for file in files if file.stem == name]
-        return with_saved_variables(self.environment, own or (files if self.recovered_root else ()))
+        return own or (files if self.recovered_root else [])
 
     def _variable_files(self) -> list[Path]:
         return sorted((self.root / "etc/backstay").glob("*.env"), key=lambda file: len(file.name))
@@ -248,7 +256,10 @@ def opened_store(
     from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 
     where = parse_location(location) if isinstance(location, str) else location
-    with closing(with_request_log(open_store(where, access.credentials(where)))) as store:
+    with (
+        _naming_origin(where, access),
+        closing(with_request_log(open_store(where, access.credentials(where)))) as store,
+    ):
         if access.upload is not None or access.download is not None:
             from backstay.blobs.wrappers.rate_limit import LimitedStore
 
@@ -256,6 +267,20 @@ def opened_store(
         if where.scheme != "file":
             store = RetryingStore(store, SystemClock(), random.Random(), retry_policy or RetryPolicy())
         yield ReadOnlyStore(store) if read_only else store
+
+
+@contextmanager
+def _naming_origin(where: Location, access: Access) -> Iterator[None]:
+    """Add to a refusal where the credentials came from: the shell and the units may have different ones."""
+    try:
+        yield
+    except errors.StorageDenied as problem:
+        from backstay.resolve.saved_credentials import CREDENTIALS, describe_origin
+
+        origin = describe_origin(CREDENTIALS.get(where.scheme, ()), access.environment, access.credential_files(where))
+        if origin and where.host in problem.where:  # a second storage may be open
+            problem.what += f" ({origin})"
+        raise
 
 
 def opened_destination(

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.blobs.location import Location, parse_location
 from backstay.config.model import Configuration
 from backstay.host.discovery import systemd_syntax
+from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 
-_CREDENTIALS = (
-    ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_PROFILE", "AWS_WEB_IDENTITY_TOKEN_FILE"),
-    (
+CREDENTIALS = {
+    "s3": ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_PROFILE", "AWS_WEB_IDENTITY_TOKEN_FILE"),
+    "az": (
         "AZURE_STORAGE_KEY",
         "AZURE_STORAGE_ACCOUNT_KEY",
         "AZURE_STORAGE_SAS_TOKEN",
@@ -21,10 +22,10 @@ _CREDENTIALS = (
         "AZURE_CLIENT_SECRET",
         "AZURE_FEDERATED_TOKEN_FILE",
     ),
-    ("GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_OAUTH_ACCESS_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN"),
-    ("BACKSTAY_SFTP_KEY", "BACKSTAY_SFTP_PASSWORD"),
-    ("VAULT_TOKEN", "VAULT_TOKEN_FILE"),
-)
+    "gs": ("GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_OAUTH_ACCESS_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN"),
+    "sftp": ("BACKSTAY_SFTP_KEY", "BACKSTAY_SFTP_PASSWORD"),
+    "vault-transit": ("VAULT_TOKEN", "VAULT_TOKEN_FILE"),
+}
 """For each provider, the variables that say who we are. A region or an endpoint does not."""
 _PARTS = {"AWS_SESSION_TOKEN": "AWS_ACCESS_KEY_ID", "AZURE_CLIENT_ID": "AZURE_CLIENT_SECRET"}
 """Variables that fit only the credential that they came with."""
@@ -33,7 +34,7 @@ _PARTS = {"AWS_SESSION_TOKEN": "AWS_ACCESS_KEY_ID", "AZURE_CLIENT_ID": "AZURE_CL
 def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
     """`given`, completed by `saved`. All credentials of one provider come from the same side, because a mix would be refused."""
     given, saved = {name: text for name, text in given.items() if text or name not in saved}, dict(saved)
-    for names in _CREDENTIALS:
+    for names in (*CREDENTIALS.values(), PROXY_VARIABLES, NO_PROXY_VARIABLES):
         parts = [part for part, whole in _PARTS.items() if whole in names]
         if any(map(given.get, names)):
             saved = {name: text for name, text in saved.items() if name not in (*names, *parts)}
@@ -48,6 +49,22 @@ def with_saved_variables(environment: Mapping[str, str], files: Iterable[Path]) 
         with contextlib.suppress(OSError, ValueError):  # only root can read them
             environment = merge_variables(environment, systemd_syntax.variables(file.read_bytes()))
     return environment
+
+
+def describe_origin(names: Sequence[str], environment: Mapping[str, str], files: Sequence[Path]) -> str:
+    """Where the variables with these `names` come from; empty if none is set. A unit has its file's values in `environment`."""
+
+    def chosen(variables: Mapping[str, str]) -> dict[str, str]:
+        return {name: variables[name] for name in names if variables.get(name)}
+
+    used = chosen(with_saved_variables(environment, files))
+    if not used:
+        return ""
+    saved = {file: values for file in files if (values := chosen(with_saved_variables({}, [file])))}
+    subject = " and ".join(used)
+    if same := next((file for file, values in saved.items() if values == used), None):
+        return f"{subject} came from {same}"
+    return f"{subject} came from the environment of this command" + "".join(f", not from {file}" for file in saved)
 
 
 def deployments_using(configuration: Configuration, location: Location) -> list[str]:

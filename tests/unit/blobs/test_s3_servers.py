@@ -29,6 +29,7 @@ from backstay.https.aws_credentials import AwsCredentials, NoCredentials
 from backstay.runtime.clock import SystemClock
 from backstay.testing import SteppingClock
 from tests.support.etcd.etcd_process import free_ports
+from tests.support.services.proxy import proxy
 from tests.support.services.s3_stand_in import Refusal, S3StandIn
 
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
@@ -144,6 +145,28 @@ def test_a_self_signed_certificate_is_trusted_if_it_is_specified(tmp_path: Path,
             store.close()
 
 
+@pytest.mark.slow
+def test_such_a_server_is_reached_through_a_proxy_with_the_ca_bundle_of_a_profile(tmp_path: Path) -> None:
+    certificate, key = self_made(tmp_path, signs=True)
+    config = tmp_path / "config"
+    config.write_text(f"[default]\naws_access_key_id=key\naws_secret_access_key=secret\nca_bundle={certificate}\n")
+    requests: list[bytes] = []
+    with (
+        S3StandIn(certificate=certificate, key=key) as server,
+        proxy("http", int(server.endpoint.rpartition(":")[2]), requests) as url,
+    ):
+        environment = {
+            "AWS_CONFIG_FILE": str(config),
+            "HOME": str(tmp_path),
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "HTTPS_PROXY": url,
+        }
+        store = open_store("s3://backups?endpoint=https://s3.invalid", environment)
+        store.put("name", b"content")
+        store.close()
+    assert requests[0].startswith(b"CONNECT s3.invalid:443 ")
+
+
 def test_many_requests_in_a_row_pass_through_the_relay_to_such_a_server(tmp_path: Path) -> None:
     """Answers, session tickets and new requests cross on one TLS connection; none may wait for the other."""
     certificate, key = self_made(tmp_path, signs=True)
@@ -158,6 +181,7 @@ def test_many_requests_in_a_row_pass_through_the_relay_to_such_a_server(tmp_path
 
 def self_made(directory: Path, *, signs: bool) -> tuple[Path, Path]:
     """As `openssl req -x509` makes one: unless told otherwise it may sign others."""
+    hosts = [x509.DNSName("s3.invalid"), x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]
     private, name = (
         ec.generate_private_key(ec.SECP256R1()),
         x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "minio")]),
@@ -167,7 +191,7 @@ def self_made(directory: Path, *, signs: bool) -> tuple[Path, Path]:
         x509.CertificateBuilder().subject_name(name).issuer_name(name).public_key(private.public_key())
         .serial_number(x509.random_serial_number()).not_valid_before(now - dates.timedelta(days=1))
         .not_valid_after(now + dates.timedelta(days=1))
-        .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]), critical=False)
+        .add_extension(x509.SubjectAlternativeName(hosts), critical=False)
         .add_extension(x509.BasicConstraints(ca=signs, path_length=None), critical=True)
         .sign(private, hashes.SHA256())
     )  # fmt: skip

@@ -3,28 +3,20 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import json
-import select
-import socket
-import socketserver
-import ssl
-import threading
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-import trustme
 
 from backstay.errors import BackstayError
 from backstay.kube.api_server import ApiServer, read_access
 from backstay.resolve.decryption_keys import decryption_of
 from tests.support.etcd.api_server_client import serving
+from tests.support.services.proxy import AUTHORITY, context_for, proxy
 
 NAME = "api.invalid"
 """Only the test's proxy knows this name."""
-AUTHORITY = trustme.CA()
 ALIASES = "a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [{', '.join([f'*a{n}'] * 9)}]\n" for n in range(11))
 
 
@@ -35,43 +27,6 @@ def kubeconfig(path: Path, cluster: dict[str, Any], user: dict[str, Any] | None 
     }  # fmt: skip
     path.write_text(json.dumps(content))
     return path
-
-
-def context_for(name: str) -> ssl.SSLContext:
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    AUTHORITY.issue_cert(name).configure_cert(context)
-    return context
-
-
-@contextlib.contextmanager
-def proxy(scheme: str, port: int, requests: list[bytes]) -> Iterator[str]:
-    """A proxy that connects every client to `port` on loopback; gives its URL, with a login."""
-
-    class Handler(socketserver.BaseRequestHandler):
-        def handle(self) -> None:
-            near = (
-                context_for("127.0.0.1").wrap_socket(self.request, server_side=True)
-                if scheme == "https"
-                else self.request
-            )
-            answers = (
-                (b"\5\2", b"\1\0", b"\5\0\0\1" + bytes(6)) if scheme == "socks5" else (b"HTTP/1.1 200 OK\r\n\r\n",)
-            )
-            for answer in answers:
-                requests.append(near.recv(4096))
-                near.sendall(answer)
-            with near, socket.create_connection(("127.0.0.1", port)) as far, contextlib.suppress(OSError):
-                while piece := (ready := select.select([near, far], [], [])[0][0]).recv(1 << 16):
-                    (far if ready is near else near).sendall(piece)
-
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
-        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
-        thread.start()
-        try:
-            yield f"{scheme}://ann:secret@127.0.0.1:{server.server_address[1]}"
-        finally:
-            server.shutdown()
-            thread.join()
 
 
 @pytest.mark.parametrize(("scheme", "way"), [("http", "HTTPS_PROXY"), ("https", "proxy-url"), ("socks5", "proxy-url")])

@@ -37,7 +37,7 @@ _TLS_PORT = 465
 def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
     """Send `message`. Raises `ALERT_UNSENT`."""
     if receiver.hook:
-        _deliver_with_timeout(receiver, partial(_post, receiver, message))
+        _deliver_with_timeout(receiver, partial(_post, receiver, message, environment))
     elif receiver.command:
         _run(list(receiver.command), message.text, message, environment, receiver)
     else:
@@ -53,11 +53,15 @@ def _deliver_with_timeout(receiver: Receiver, deliver: Callable[[], None]) -> No
         raise problem
 
 
-def _post(receiver: Receiver, message: Message) -> None:
+def _post(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
     request = hook_request(receiver.service, receiver.hook, message, SystemClock().now())
     try:
         answer = exchange(
-            "POST", request.address, request.body, {**request.headers, "User-Agent": f"backstay/{__version__}"}
+            "POST",
+            request.address,
+            request.body,
+            {**request.headers, "User-Agent": f"backstay/{__version__}"},
+            environment=environment,
         )
     except NoAnswer as problem:
         raise _unsent_error(receiver, str(problem)) from problem

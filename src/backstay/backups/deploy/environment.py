@@ -11,6 +11,8 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.deploy.deployment import Deployment
 from backstay.durable import LocalDisk, write_durable
+from backstay.host.discovery import systemd_syntax
+from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 from backstay.telemetry import Reporter
 from backstay.text.encoding import decode_text, marked_encoding
 
@@ -23,14 +25,17 @@ _OF_STORAGES = {
     "aws-kms": ("AWS_",),
 }
 """How the names of the variables begin, by the scheme of the location or the type of the key service."""
-_PROXIES = ("HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY", "https_proxy", "http_proxy", "no_proxy")
+_PROXIES = (*PROXY_VARIABLES, *NO_PROXY_VARIABLES)
 _ALERTS = ("BACKSTAY_ALERT", "BACKSTAY_PUSH_TO", "BACKSTAY_SMTP_USER", "BACKSTAY_SMTP_PASSWORD")
 TEMPORARY = ("AWS_SESSION_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN", "GOOGLE_OAUTH_ACCESS_TOKEN")
 """Credentials that expire within hours."""
 
 
 def save_variables(deployment: Deployment, environment: Mapping[str, str], file: Path, reporter: Reporter) -> None:
-    """Save the variables that the units need and this shell has. An existing file stays as it is."""
+    """Save the variables that the units need and this shell has.
+
+    An existing file stays as it is, because this shell may have a person's own key, with more rights. Differences are reported.
+    """
     variables = needed_variables(deployment, environment)
     if file.exists():
         _check_variables(file)
@@ -38,6 +43,12 @@ def save_variables(deployment: Deployment, environment: Mapping[str, str], file:
             reporter.warn(
                 f"this shell has variables that {file} lacks: {', '.join(missing)}. If the backups need them, add "
                 "them to the file"
+            )
+        saved = systemd_syntax.variables(file.read_bytes())
+        if differing := [name for name, text in variables.items() if saved.get(name, text) != text]:
+            reporter.warn(
+                f"this shell and {file} differ in {', '.join(differing)}. The backups keep using the file: if the shell is "
+                "right, correct the file, and run this command again"
             )
         return
     if not variables:

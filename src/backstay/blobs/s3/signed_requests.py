@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import hashlib
 import ipaddress
+import os
 import re
 from base64 import b64encode
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from urllib.parse import quote, unquote_plus, urlsplit
 from xml.etree import ElementTree
@@ -57,8 +58,16 @@ class BucketRequests:
     """One bucket, by its address. `authority` is the PEM of a private CA; empty means the CAs of the machine."""
 
     def __init__(
-        self, address: str, region: str, credentials: AwsCredentials, clock: Clock, authority: str, location: str
+        self,
+        address: str,
+        region: str,
+        credentials: AwsCredentials,
+        clock: Clock,
+        authority: str,
+        location: str,
+        proxies: Mapping[str, str] = os.environ,
     ) -> None:
+        self._proxies = proxies
         self._place, self._scope = urlsplit(address), Scope(region, "s3")
         self._credentials, self._clock, self._authority = credentials, clock, authority
         self.location = location
@@ -77,7 +86,7 @@ class BucketRequests:
                 method=method, path=target, query=query,
             )  # fmt: skip
             url = f"{address.scheme}://{address.netloc}{target}?{query}"
-            return exchange(method, url, body, signed, authority_pem=self._authority)
+            return exchange(method, url, body, signed, authority_pem=self._authority, environment=self._proxies)
         except NoCredentials as problem:
             raise errors.STORAGE_DENIED.error(
                 "backstay found no usable credentials for the bucket",

@@ -8,7 +8,7 @@ The parts of an interrupted upload may stay and cost money. A lifecycle rule of 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -24,6 +24,7 @@ from backstay.blobs.s3.object_lock import ObjectLocks
 from backstay.blobs.s3.signed_requests import BucketRequests, bucket_address, listed, virtual_host
 from backstay.blobs.s3.versions import read_versions
 from backstay.https.aws_credentials import AwsCredentials
+from backstay.https.proxies import UnsupportedProxy, proxy_for
 from backstay.https.self_signed import Relay, is_own_authority
 from backstay.runtime.clock import SystemClock
 
@@ -109,6 +110,7 @@ class S3Options:
     lock_mode: str = "governance"  # one of `object_lock.MODES`
     encryption: str = ""  # the server-side encryption that each upload asks for
     encryption_key: str = ""
+    proxies: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @property
     def service(self) -> str:
@@ -125,7 +127,11 @@ class S3BlobStore(ObjectBlobStore):
         at = f" at {options.endpoint}" if options.endpoint else ""
         self._relay: Relay | None = None
         if is_own_authority(options.authority, options.endpoint):
-            self._relay = Relay(options.endpoint, options.authority)
+            try:
+                proxy = proxy_for(options.endpoint, options.proxies)
+            except UnsupportedProxy as problem:
+                raise errors.STORAGE_UNREACHABLE.error(str(problem), next_step="correct HTTPS_PROXY") from problem
+            self._relay = Relay(options.endpoint, options.authority, proxy)
         through = self._relay.address if self._relay else ""
         self._part_options = options
         super().__init__(
@@ -142,6 +148,7 @@ class S3BlobStore(ObjectBlobStore):
         self._requests = BucketRequests(
             bucket_address(options.bucket, options.service, path_style=options.path_style),
             options.region, options.credentials, self._clock, options.authority.decode("ascii", "replace"), self.location,
+            options.proxies,
         )  # fmt: skip
         self._locks = ObjectLocks(self._requests, options.lock_mode)
 
@@ -209,7 +216,9 @@ def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:
         config["server_side_encryption"] = options.encryption
     if options.encryption_key:
         config["sse_kms_key_id"] = options.encryption_key
-    client = client_options(allow_http=options.allow_http, authority=options.authority, relay=relay)
+    client = client_options(
+        endpoint, options.proxies, allow_http=options.allow_http, authority=options.authority, relay=relay
+    )
     patient = retry_config(retries)
     own = options.credentials.own
     if own is None:

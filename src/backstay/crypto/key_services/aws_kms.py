@@ -87,7 +87,14 @@ class AwsKms:
         }
         try:
             signed = signed_headers(self._signer(), Scope(self._region, "kms"), headers, body, self._clock.now())
-            answer = post(address, body, signed, self._clock, authority=self._environment.get("AWS_CA_BUNDLE", ""))
+            answer = post(
+                address,
+                body,
+                signed,
+                self._clock,
+                authority=self._credentials.ca_bundle(),
+                environment=self._environment,
+            )
         except errors.BackstayError as problem:
             self._failure = problem
             raise

@@ -39,7 +39,15 @@ def require_address(address: str, what: str) -> str:
     return address.rstrip("/")
 
 
-def post(address: str, body: bytes, headers: Mapping[str, str], clock: Clock, *, authority: str = "") -> HttpResponse:
+def post(
+    address: str,
+    body: bytes,
+    headers: Mapping[str, str],
+    clock: Clock,
+    *,
+    authority: str = "",
+    environment: Mapping[str, str],
+) -> HttpResponse:
     """POST `body`, and repeat this while the service is busy. `authority` is a file with the certificates to trust.
 
     A standby server of Vault redirects to the active server. This function follows one redirect, if keys may be sent to its target.
@@ -48,7 +56,9 @@ def post(address: str, body: bytes, headers: Mapping[str, str], clock: Clock, *,
     parts = urlsplit(address)
 
     def ask(url: str) -> HttpResponse:
-        return with_retries(lambda: exchange("POST", url, body, headers, authority=authority), clock)
+        return with_retries(
+            lambda: exchange("POST", url, body, headers, authority=authority, environment=environment), clock
+        )
 
     try:
         answer = ask(address)

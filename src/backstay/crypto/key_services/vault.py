@@ -78,7 +78,14 @@ class VaultTransit:
         address = f"{self._address}/v1/{self._mount}/{operation}/{self._key}"
         try:
             authority = self._environment.get("VAULT_CACERT", "")
-            answer = post(address, json.dumps(content).encode(), headers, self._clock, authority=authority)
+            answer = post(
+                address,
+                json.dumps(content).encode(),
+                headers,
+                self._clock,
+                authority=authority,
+                environment=self._environment,
+            )
         except errors.BackstayError as problem:
             self._failure = problem
             raise
