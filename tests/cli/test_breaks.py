@@ -86,7 +86,7 @@ def test_a_person_is_asked_for_a_missing_key(cli: RepositoryCli, monkeypatch: py
     cli.back_up(filled(3))
     forget_daily_keys(cli.state)
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
-    monkeypatch.setattr("click.prompt", lambda *_, **__: str(cli.kit))
+    monkeypatch.setattr("backstay.cli.key_question._read_hidden", lambda: str(cli.kit))
     assert cli.run("restore", cli.place, "--to", cli.directory / "restored.db") == 0
     assert cli.run("keys", cli.place) == 0
 

@@ -334,10 +334,10 @@ def test_a_key_is_asked_for_only_if_the_best_source_needs_it(host: Host, monkeyp
     host.has_repository(with_key=False)
     host.has_directory("crashed", is_damaged=True)
     assert host.run("recover", "--plan") == errors.KEY_UNAVAILABLE.exit_status
-    assert f"copy `{host.key}` to this host" in host.err
+    assert "give operator.key or the recovery kit" in host.err
     with monkeypatch.context() as terminal:
         terminal.setattr("sys.stdin.isatty", lambda: True)
-        terminal.setattr("click.prompt", lambda *_, **__: str(host.kit))
+        terminal.setattr("backstay.cli.key_question._read_hidden", lambda: str(host.kit))
         assert host.plan()["revision_before"] == host.past.revisions["crashed"]
     packed = host.plane.path("/backup/etcd-snapshot.db.gz")
     packed.write_bytes(gzip.compress(host.has_file("first.db", 2).read_bytes()))

@@ -66,7 +66,7 @@ def test_a_name_selects_location_state_identity_and_cluster(root: Path, capsys: 
     (listed,) = answer(capsys, "list", "near")
     assert listed["sealed"]
     _, said = say(capsys, "restore", "near", "--to", root / "restored.db", status=7)
-    assert f"copy `{root}/operator.key` to this host" in said
+    assert "give operator.key or the recovery kit" in said
     assert answer(capsys, "verify", "near", "--identity", root / "elsewhere")["points"]
 
 

@@ -128,6 +128,10 @@ class Command(click.Command):
         _start_log(ctx)
         for warning in overridden(ctx.meta.get(_TYPED_WORDS, ())):  # also with --quiet: a script may lose a cluster so
             Reporting(log_format=LogFormat.JSON if _wants_json(ctx) else LogFormat.TEXT).warn(warning)
+        if ctx.params.get("identity") or ctx.params.get("root_key"):
+            from backstay.cli.key_question import ask_for_standard_input
+
+            ask_for_standard_input(ctx.params)
         with keeping_options(ctx):
             return self._run(ctx)
 

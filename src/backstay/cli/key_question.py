@@ -1,27 +1,89 @@
-"""Asks a person for a key, after the keys of this host and of backstay.toml have not opened a backup."""
+"""Asks a person for a secret key, without showing it: for `--identity -`, and if no other key has opened a backup."""
 
 from __future__ import annotations
 
+import os
+import select
 import sys
+import termios
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import click
 
 from backstay import errors
+from backstay.crypto.pasted_keys import AGE_IDENTITY, SIGNING_KEY
+from backstay.resolve.identities import read_identity
+from backstay.resolve.key_files import STANDARD_INPUT, HeldKey, expand_home, replace_standard_input
+
+_QUESTION = "Paste the key or the recovery kit, or name its file (hidden; Enter to stop): "
+_PASTED = "the pasted text"
+_PAUSE_SECONDS = 0.3
+"""A paste has ended when nothing more arrives for this long."""
+_LOCAL_MODES = 3
+"""The place of `c_lflag` among a terminal's attributes."""
+
+
+def ask_for_standard_input(options: Mapping[str, Any]) -> None:
+    """Ask for a key that `options` expect on standard input, if that is a terminal, which would show it."""
+    identities = options.get("identity")
+    names = (*(identities if isinstance(identities, tuple) else ()), str(options.get("root_key")))
+    unread = {name for name in names if not isinstance(name, HeldKey)}
+    if unread.isdisjoint(STANDARD_INPUT) or not sys.stdin.isatty():
+        return
+    if (key := _ask_for_key()) is None:
+        raise errors.INTERRUPTED.error("no key was given")
+    replace_standard_input(key.text)
 
 
 def with_typed_key(problem: errors.BackstayError, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """The `options` of a command with the key file that the user types; None if `problem` is to end the command.
+    """The `options` of a command with the key that the user gives now; None if `problem` is to end the command.
 
     A command meets a missing key before it changes anything, so it can start again.
     """
-    is_locked = isinstance(problem, errors.KeyUnavailable | errors.DecryptionFailed)
     given = options.get("identity")
-    if not is_locked or not isinstance(given, tuple) or options.get("yes") or not sys.stdin.isatty():
+    if not isinstance(given, tuple) or options.get("yes") or not sys.stdin.isatty():
+        return None
+    is_mistyped = isinstance(problem, errors.IdentityInvalid) and bool(given) and isinstance(given[-1], HeldKey)
+    if not is_mistyped and not isinstance(problem, errors.KeyUnavailable | errors.DecryptionFailed):
         return None
     click.echo(problem.what, err=True)
-    typed: str = click.prompt(
-        "File with the secret key, or the recovery kit (Enter to stop)", default="", show_default=False, err=True
-    )
-    return {**options, "identity": (*given, typed.strip())} if typed.strip() else None
+    if (key := _ask_for_key()) is None:
+        return None
+    return {**options, "identity": (*(given[:-1] if is_mistyped else given), key)}
+
+
+def _ask_for_key() -> HeldKey | None:
+    while answer := _read_hidden().strip():
+        if any(mark in answer.upper() for mark in (AGE_IDENTITY, SIGNING_KEY, "PRIVATE KEY-----")):
+            return HeldKey.of(_PASTED, answer)
+        path = expand_home(answer.strip("'\""), os.environ)
+        if os.path.exists(path):
+            return HeldKey.of(path, read_identity(Path(path)))
+        # The answer may be a part of a key, so it is not repeated.
+        click.echo(f"That is no file, and no key: a key begins with {AGE_IDENTITY}.", err=True)
+    return None
+
+
+def _read_hidden() -> str:
+    """One answer with all lines of a paste. The shell would run the lines that stay unread, and keep them in its history."""
+    terminal = sys.stdin.fileno()
+    usual = termios.tcgetattr(terminal)
+    hidden = list(usual)
+    hidden[_LOCAL_MODES] &= ~termios.ECHO
+    termios.tcsetattr(terminal, termios.TCSANOW, hidden)
+    try:
+        click.echo(_QUESTION, nl=False, err=True)
+        answer = line = os.read(terminal, 4096)
+        while line.startswith(b"#"):  # a key file begins with comments
+            line = os.read(terminal, 4096)
+            answer += line
+        hidden[_LOCAL_MODES] &= ~termios.ICANON  # the last line of a paste may have no end
+        termios.tcsetattr(terminal, termios.TCSANOW, hidden)
+        while select.select([terminal], [], [], _PAUSE_SECONDS)[0] and (more := os.read(terminal, 4096)):
+            answer += more
+    finally:
+        termios.tcsetattr(terminal, termios.TCSAFLUSH, usual)
+        click.echo(err=True)
+    return answer.decode(errors="replace")

@@ -14,7 +14,7 @@ import re
 import socket
 import sys
 from asyncio.subprocess import Process
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http import HTTPStatus
@@ -176,9 +176,20 @@ class Console:
         with typed_in(self._site.shell):
             return answer_to(self._site, self._cache, request)
 
+    def _without_key_files(self, words: Sequence[str]) -> list[str]:
+        """The console has read its keys at the start, and passes them on in a variable. Their files may be gone by now."""
+        places = [place for place, word in enumerate(words[:-1]) if word == "--identity"]
+        if "BACKSTAY_IDENTITY" not in self.environment or any(words[place + 1] == "kms" for place in places):
+            return list(words)
+        return [word for place, word in enumerate(words) if place not in places and place - 1 not in places]
+
     async def _run(self, exchange: Exchange, output: Output) -> None:
         """Send what a command prints. The command runs in its own process, so it prints the same as in a terminal."""
-        words = [*output.words, "--quiet", *(("-o", output.form) if output.form in ("json", "yaml") else ())]
+        words = [
+            *self._without_key_files(output.words),
+            "--quiet",
+            *(("-o", output.form) if output.form in ("json", "yaml") else ()),
+        ]
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-P", "-m", "backstay", *words,
             stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,

@@ -19,6 +19,7 @@ from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.folders import is_folder
 from backstay.resolve.identities import given_identities
+from backstay.resolve.key_files import STANDARD_INPUT
 
 _STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
 _MOST_ENTRIES = 200
@@ -83,14 +84,24 @@ def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None
     elif not tried.has_read and not tried.has_asked and given_identities(tried.identity_files, tried.environment):
         mistake = "an SSH key was given, which can decrypt single files, but no repository"
         problem.next_step = "give a secret key of age with --identity FILE, such as the recovery kit"
+    elif tried.has_read and not tried.has_asked:
+        problem.what = f"wrong key: {_names_of_keys(tried)} does not open this backup"
+        mistake = "it belongs to another repository, or has no access to this backup"
     elif not tried.is_given and "SUDO_USER" in tried.environment:
         problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only with --preserve-env=NAME"
     problem.why = "; ".join(filter(None, (mistake, problem.why)))
     if configured is not None and not os.path.exists(configured):
-        where = "where backstay.toml expects it, or name it with --identity FILE"
-        problem.next_step = f"copy `{configured}` to this host, {where}"
+        problem.next_step = (
+            f"give {configured.name} or the recovery kit of this repository with --identity FILE. With `--identity -`, you can "
+            "paste it or pipe it in, so that it is never stored on this host"
+        )
     elif configured is not None and tried.is_given:
         problem.next_step = f"leave out the identity: then `{configured}` is used, which backstay.toml names"
+
+
+def _names_of_keys(tried: TriedKeys) -> str:
+    names = [name for name, _ in given_identities(tried.identity_files, tried.environment)] or [str(tried.configured)]
+    return "the given key" if names[-1] in STANDARD_INPUT else names[-1]
 
 
 def explain_signing_key(

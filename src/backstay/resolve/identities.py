@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import stat
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Any
 from backstay import errors
 from backstay.errors import ErrorKind
 from backstay.errors.suggest import ROUTINE, suggest
+from backstay.resolve.key_files import HeldKey, is_lasting, read_key_file
 from backstay.runtime.small_files import read_small
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
@@ -80,12 +80,22 @@ def _log_directory(source: Path, named: Path | None, environment: Mapping[str, s
 
 def given_identities(files: Sequence[str], environment: Mapping[str, str]) -> list[tuple[str, str]]:
     """Name and text of every given identity. The variable `BACKSTAY_IDENTITY` is used if no file was named."""
-    found = [(name, read_identity(Path(name))) for name in files if name != _SERVICES]
+    found = [(str(name), _text_of(name)) for name in files if name != _SERVICES]
     variable = environment.get(_VARIABLE, "")
     if variable and variable != _SERVICES and not files:
-        is_itself = _SECRET in variable.upper()
+        is_itself = _SECRET in variable.upper() or "PRIVATE KEY-----" in variable
         found.append((_VARIABLE, variable if is_itself else read_identity(Path(variable))))
     return found
+
+
+def _text_of(name: str) -> str:
+    return name.text if isinstance(name, HeldKey) else read_identity(Path(name))
+
+
+def held_identities(files: Sequence[str], environment: Mapping[str, str]) -> tuple[str, ...]:
+    """The given identities, read now, for a command that runs for long: a person may then take the file away."""
+    held = (HeldKey.of(name, text) for name, text in given_identities(files, environment))
+    return (*held, *(name for name in files if name == _SERVICES))
 
 
 def with_recipient_files(texts: Sequence[str]) -> list[str]:
@@ -130,7 +140,7 @@ def readable_by_others(files: Sequence[str]) -> list[str]:
     found = []
     for name in files:
         with contextlib.suppress(OSError):
-            if name and stat.S_IMODE(Path(name).stat().st_mode) & stat.S_IROTH:
+            if is_lasting(name) and stat.S_IMODE(Path(name).stat().st_mode) & stat.S_IROTH:
                 found.append(name)
     return found
 
@@ -147,18 +157,21 @@ def read_identity(path: Path, option: str = "--identity", kind: ErrorKind = erro
             f"{option} needs the name of a file, but its value is the key itself",
             where=option,
             why="other users of this host can read command lines, and the shell keeps them in its history",
-            next_step=f"write the key to a file, and name the file with {option}. Instead of --identity, you can also put the key "
+            next_step=f"write `{option} -`, and paste the key when asked. Instead of --identity, you can also put the key "
             f"into the variable {_VARIABLE}",
         )
     try:
-        content = read_small(os.path.expanduser(path))
+        content = read_key_file(str(path))
     except OSError as problem:
         why = problem.strerror or str(problem)
+        step = "correct the path, or the permissions of the file"
+        if path.is_relative_to("/dev/fd") or path.is_relative_to("/proc/self/fd"):
+            step = f"sudo closes the pipe of `<(...)`: send the key to standard input instead, and write `{option} -`"
         raise kind.error(
             "cannot read the key file",
             where=str(path),
             why=why,
-            next_step="correct the path, or the permissions of the file",
+            next_step=step,
         ) from problem
     try:
         return decode_text(content)

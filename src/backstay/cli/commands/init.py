@@ -22,6 +22,7 @@ from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.resolve.configured_keys import existing_recipients, public_keys
+from backstay.resolve.key_files import is_lasting
 from backstay.resolve.new_repository import identity_text, make_repository
 
 recipient_option = click.option(
@@ -170,9 +171,8 @@ def _with_existing_keys(options: InitOptions, call: RepositoryCall) -> InitOptio
         given = {public: label for label, public in (*options.recipients, *options.offline_recipients)}
         keys = public_keys(file)
         if given.keys().isdisjoint(keys):
-            label = (
-                f"{file.stem}-{len(given) + 1}" if file.stem in (*given.values(), init.RECOVERY_LABEL) else file.stem
-            )
+            stem = file.stem if is_lasting(str(file)) else "operator"
+            label = f"{stem}-{len(given) + 1}" if stem in (*given.values(), init.RECOVERY_LABEL) else stem
             options = replace(options, recipients=(*options.recipients, (label, keys[0])))
             call.reporting.note(f"{file} will open this repository")
     if has_recipients or files or named is None:

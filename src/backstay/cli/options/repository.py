@@ -134,8 +134,8 @@ def repository_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--identity", "-i"], multiple=True, metavar="FILE", section=KEYS,
-               help="A file with an identity: a secret key that decrypts backups. May be repeated. Write `kms` instead of a "
-               "file to decrypt with Vault or AWS KMS."),
+               help="A file with an identity: a secret key that decrypts backups. May be repeated. `-` reads it from a pipe "
+               "or a hidden prompt; `kms` decrypts with Vault or AWS KMS."),
         SwitchOption(["--passphrase"], default=False, section=KEYS, help="Ask for a passphrase that decrypts backups."),
         Option(["--state-dir"], metavar="DIR", section=KEYS, help="The directory for this host's signing keys and state."),
         *limit_parameters(),

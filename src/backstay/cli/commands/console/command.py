@@ -18,6 +18,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.output.line_wrap import is_screen
 from backstay.errors.suggest import READ_ONLY, Command, fragment, suggest
 from backstay.lab.isolation.console_socket import claim_socket
+from backstay.resolve.identities import held_identities
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:
@@ -63,7 +64,9 @@ def command(
 
     release = Release.parse(kube.kubernetes_version) if kube.kubernetes_version else None
     settings = Settings(Revision(0), kube.decryption(), release, kube.prefixes)
-    sources = kube.sources
+    access = kube.sources.access
+    access = replace(access, identity_files=held_identities(access.identity_files, access.environment))
+    sources = replace(kube.sources, access=access)
     if needs_choice(source):  # once, because each page opens the source anew
         source = chosen_snapshot(
             source, sources.access.unpacking(), call.reporting, at=sources.at, cluster=sources.cluster
@@ -82,7 +85,7 @@ def command(
     if not first.is_repository:
         with site.objects(first, "", 0):
             pass  # an unreadable file causes an error now, and not later in the browser
-    environment = {**call.environment, **secret_variables(kube.sources.access)}
+    environment = {**call.environment, **secret_variables(access)}
     if len(site.datasets) == 1:  # the list of clusters needs only a few of them
         compile_templates()
     gc.freeze()  # otherwise the collector walks all modules and templates again and again while an index is made

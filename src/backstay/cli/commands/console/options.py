@@ -13,6 +13,8 @@ import click
 from backstay.cli.options.option_groups import TYPED
 from backstay.cli.options.shared import given_flags
 from backstay.console.responses import Options, Words
+from backstay.resolve.identities import given_identities
+from backstay.resolve.key_files import is_lasting
 from backstay.resolve.repositories import Access
 
 _OWN = frozenset(("source", "port", "no_browser", "page", "show_secrets", "passphrase", "at", "cluster", "revision"))
@@ -50,6 +52,8 @@ def secret_variables(access: Access) -> dict[str, str]:
     found = {f"ETCDCTL_{name.upper()}": flags[name][-1] for name in _SECRET_FLAGS & flags.keys()}
     if access.passphrase:
         found["BACKSTAY_PASSPHRASE"] = access.passphrase
+    if identities := given_identities(access.identity_files, access.environment):
+        found["BACKSTAY_IDENTITY"] = "\n".join(text for _, text in identities)
     return found
 
 
@@ -59,6 +63,6 @@ def _words(parameter: click.Parameter, value: object) -> Iterator[str]:
         yield option
     elif value not in (None, False):
         for element in value if isinstance(value, tuple) else (value,):
-            if "AGE-SECRET-KEY-" not in str(element).upper():  # a key that was given instead of its file
+            if parameter.name != "identity" or element == "kms" or is_lasting(str(element)):
                 is_path = parameter.name in _PATHS and os.path.exists(str(element))
                 yield from (option, os.path.abspath(str(element)) if is_path else str(element))

@@ -11,6 +11,7 @@ from backstay.cli.commands.restore.data_dir import DirectoryOptions
 from backstay.cli.commands.snapshot import restore, save
 from backstay.cli.options.repository import RepositoryCall
 from backstay.errors.suggest import OWN, suggest
+from backstay.resolve.identities import held_identities
 
 
 def restore_file(call: RepositoryCall, target: str, directory: DirectoryOptions, *, needs_repository: bool) -> None:
@@ -23,9 +24,7 @@ def restore_file(call: RepositoryCall, target: str, directory: DirectoryOptions,
             f"`{call.location}` is {kind}, but {options}--companions and --plan need a repository",
             next_step="leave out these options; --dry-run shows the plan for a file",
         )
-    words = [f"--identity={file}" for file in call.access.identity_files]
-    if call.dry_run:
-        words.append("--dry-run")
+    words = ["--dry-run"] if call.dry_run else []
     if directory.directory_options(target) is None:
         command = save.command
         words += [f"--from={call.location}", "--", target]
@@ -34,6 +33,7 @@ def restore_file(call: RepositoryCall, target: str, directory: DirectoryOptions,
         words += [*_directory_words(target, directory), "--", call.location]
     own = click.get_current_context()
     with command.make_context(own.info_name, words, parent=own.parent) as ctx:
+        ctx.params["identity"] = held_identities(call.access.identity_files, {})
         if command is restore.command:
             ctx.params["is_brief"] = not call.reporting.verbose
         try:
