@@ -21,6 +21,8 @@ from backstay.errors.suggest import Command, fragment
 _COMMANDS = {
     "backstay list": "snapshots, archives, ls, rlist, repo-list, snapshot list, snapshot ls",
     "backstay backup": "create",
+    "backstay put": "set, write, insert, update",
+    "backstay del": "unset",
     "backstay restore": "extract, download",
     "backstay show": "info, cat, rinfo, repo-info",
     "backstay retention plan": "forget, delete, repo-delete, rdelete, purge, remove, rm, expire, snapshot delete",
@@ -193,6 +195,8 @@ def unknown_command(ctx: click.Context, group: str, name: str, paths: Collection
     commands = list(dict.fromkeys(path.split()[0] for path in paths))
     if swallowed := _swallowed_command(ctx, commands):
         return swallowed
+    if not group and name in ("delete", "remove", "rm"):
+        return "Did you mean `backstay del` for a key, or `backstay retention plan` for backups?"
     if meant := _same_command(f"{group} {name}".lstrip()):
         return f"Did you mean `{meant}`?"
     near = difflib.get_close_matches(name, commands, n=1)
@@ -340,6 +344,22 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
         problem.next_step = f"name the source first: `{living}` reads the running etcd; or write a snapshot file"
 
 
+def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
+    """The saved files that have a credential of the refused kind. A storage names the origin in its own error."""
+    from backstay.resolve.host_root import host_root
+    from backstay.resolve.saved_credentials import CREDENTIALS, with_saved_variables
+
+    is_of_etcd = kind is errors.AUTHENTICATION_FAILED
+    names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")
+    for file in sorted((host_root(environment) / "etc/backstay").glob("*.env")):
+        saved = with_saved_variables({}, [file])
+        for name in filter(saved.get, names):
+            if environment.get(name, saved[name]) == saved[name]:
+                yield f"unless you have given another one, {name} came from {file}"
+            else:
+                yield f"{name} came from the environment of this command, not from {file}"
+
+
 def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
     """What the environment may have to do with an error: variables that backstay does not have, and those that `sudo` removed."""
     for name in sorted(environment):
@@ -350,5 +370,7 @@ def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[
         meant = "write the repository behind the command" if own.startswith("REPO") else ""
         meant = meant or (f"did you mean BACKSTAY_{near[0]}?" if near else "")
         yield f"the variable {name} has no effect{f': {meant}' if meant else ''}"
+    if kind in (errors.AUTHENTICATION_FAILED, errors.KEY_SERVICE_DENIED):
+        yield from _origins(environment, kind)
     if environment.get("SUDO_USER") and kind in _NEEDS_VARIABLES:
         yield "`sudo` does not pass on the variables of your shell, unless you write `sudo --preserve-env=NAME,NAME`"

@@ -18,6 +18,8 @@ from backstay.doctor.pki import ShownCertificate, check_directory
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
+from backstay.errors.suggest import quoted
+from backstay.https.loopback import is_loopback
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +29,8 @@ class PkiReport:
     written: bool
     plan: PkiPlan
     flags: TlsFiles
+    addresses: TlsFiles
+    """The flags with https URLs. Without them, a server ignores its certificates, and speaks plain HTTP."""
 
 
 @own_command(
@@ -76,9 +80,24 @@ def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, ke
         write(plan, LocalDisk(), os.urandom)
     for notice in plan.notices:
         call.reporting.warn(notice)
-    report = PkiReport(not call.dry_run, plan, files_for(plan.directory))
+    report = PkiReport(not call.dry_run, plan, files_for(plan.directory), _address_flags(named))
     call.show(report, lambda: _written_text(report))
     return ExitStatus.WARNINGS if plan.notices else ExitStatus.OK
+
+
+def _address_flags(hosts: tuple[str, ...]) -> TlsFiles:
+    """The flags for a server on the first of `hosts`. It listens for other machines only if that is no loopback address."""
+    name = next((host.strip() for host in hosts if "*" not in host), "localhost")
+    host = f"[{name}]" if ":" in name else name
+    listening = host if is_loopback(name) else "0.0.0.0"
+    server = (f"--listen-client-urls=https://{listening}:2379", f"--advertise-client-urls=https://{host}:2379")
+    peer = (f"--listen-peer-urls=https://{listening}:2380", f"--initial-advertise-peer-urls=https://{host}:2380")
+    return TlsFiles(
+        etcd=(*server, *peer),
+        serve=server,
+        client=(f"--endpoints=https://{host}:2379",),
+        api_server=(f"--etcd-servers=https://{host}:2379",),
+    )
 
 
 def _written_text(report: PkiReport) -> str:
@@ -104,16 +123,16 @@ def _written_text(report: PkiReport) -> str:
     head = f"{plan.directory}" if report.written else f"Plan (nothing was changed) for {plan.directory}"
     flags = report.flags
     uses = (
-        ("etcd", flags.etcd),
-        ("backstay serve", flags.serve),
-        ("etcdctl, backstay", flags.client),
-        ("kube-apiserver", flags.api_server),
+        ("etcd", report.addresses.etcd + flags.etcd),
+        ("backstay serve", report.addresses.serve + flags.serve),
+        ("etcdctl, backstay", report.addresses.client + flags.client),
+        ("kube-apiserver", report.addresses.api_server + flags.api_server),
     )
     return "\n\n".join([printable(head), table, *(_flags(who, paths) for who, paths in uses)])
 
 
 def _flags(who: str, flags: tuple[str, ...]) -> str:
-    lines = " \\\n".join(f"    {printable(flag)}" for flag in flags)
+    lines = " \\\n".join(f"    {quoted(flag)}" for flag in flags)
     return f"{who}:\n{lines}"
 
 

@@ -134,14 +134,14 @@ def verify_backups(
     The exit status is 4 if a backup does not reach the level, and 3 if a test was skipped because an identity or the etcd program
     was missing.
 
-    REPO may also be a folder of snapshot files. Then every file is verified; the exit status is 4 if one is damaged, and 3 if one
-    is unfinished, unreadable or of another cluster.
+    REPO may also be a snapshot file, or a folder of them. Then every file is verified; the exit status is 4 if one is
+    damaged, and 3 if one is unfinished, unreadable or of another cluster.
 
-    For a snapshot file, use `backstay snapshot verify`; for a quick look without a key, `backstay check`.
+    For a data directory, use `backstay snapshot verify`; for a quick look without a key, `backstay check`.
     """
     wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
-    if is_folder(call.location):
-        return _verify_folder(call, level, at, cluster, subset)
+    if os.path.isfile(call.location) or is_folder(call.location):
+        return _verify_files(call, level, at, cluster, subset)
     spill = call.access.scratch()
     drill = None
     progress = call.reporting.watch()
@@ -189,16 +189,21 @@ def verify_backups(
     return ExitStatus.WARNINGS if failed or severity is Severity.WARNING else ExitStatus.OK
 
 
-def _verify_folder(call: RepositoryCall, level: str, at: str, cluster: str, subset: tuple[int, int] | None) -> int:
+def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subset: tuple[int, int] | None) -> int:
+    from backstay.cli.commands.snapshot.verify import verify_file
     from backstay.cli.output.folder import show_verified
 
+    path = Path(call.location)
+    kind = "a file" if path.is_file() else "a folder of snapshots"
     if level == DRILLED or at != "latest" or cluster or subset:
         raise errors.USAGE.error(
-            f"`{call.location}` is a folder of snapshots, but --at, --cluster, --subset and the level `drilled` need a repository",
+            f"`{call.location}` is {kind}, but --at, --cluster, --subset and the level `drilled` need a repository",
             next_step="leave out these options to verify every file; "
             f"`{suggest(OWN, 'backstay drill {}', call.location)}` starts a real etcd on the newest good one",
         )
-    return show_verified(call, [Path(call.location)], call.access.unpacking(), Level[level.upper()])
+    if path.is_file():
+        return verify_file(call, path, call.access.unpacking(), Level[level.upper()])
+    return show_verified(call, [path], call.access.unpacking(), Level[level.upper()])
 
 
 def due_first(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Manifest]:

@@ -120,6 +120,7 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
     Raises `DIRECTORY_IN_USE`, `DIRECTORY_SEVERAL_MEMBERS`, `DIRECTORY_INCONSISTENT`, `STORE_KEY_MISSING`, errors of writing, and
     for damage `LOG_INVALID` or `FormatError` with the file and the offset.
     """
+    _refuse_file(directory)
     disk, options = disk or LocalStoreDisk(), options or StoreOptions()
     with contextlib.ExitStack() as opened, translated(directory):
         locks = DirectoryLocks()
@@ -158,6 +159,7 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
 
 def check_store(directory: Path, options: StoreOptions | None = None) -> None:
     """Raise the errors that `open_store` would raise for an existing store, without changing anything."""
+    _refuse_file(directory)
     options = options or StoreOptions()
     with contextlib.ExitStack() as opened, translated(directory):
         if not directory.exists() or MEMBER not in os.listdir(directory):
@@ -174,6 +176,17 @@ def check_store(directory: Path, options: StoreOptions | None = None) -> None:
         _, state, log = _read(directory, opened)
         check_keys(directory, state, options.sealing, options.given_up)
         _journal_start(directory, state, log)
+
+
+def _refuse_file(directory: Path) -> None:
+    if os.path.isfile(directory):
+        raise errors.TARGET_UNWRITABLE.error(
+            f"`{directory}` is a file, but a store needs a data directory",
+            next_step=advice(
+                "if it is a snapshot, run `backstay restore {} --to restored/`, and then `backstay serve --data-dir restored`",
+                directory,
+            ),
+        )
 
 
 def mend_directory(directory: Path, disk: StoreDisk) -> None:

@@ -78,7 +78,7 @@ from backstay.text.values import size_text
     "target",
     default="",
     metavar="FILE|DIR/",
-    help="Where to restore: a new snapshot file, or a new data directory if the name ends with /.",
+    help="Where to restore: a new snapshot file, or a new data directory if the name ends with / or is default.etcd.",
 )
 @click.option(
     "--plan",
@@ -393,9 +393,9 @@ def _next_with_file(plan: PointPlan) -> str:
 
 
 def _announce(plan: PointPlan, reporting: Reporting) -> None:
-    """A name without a suffix may be meant as a directory."""
+    """A name without a suffix, or with etcd's, may be meant as a directory."""
     sentence = f"restoring to {plan.target}, {_kind(plan)}"
-    if plan.directory is None and not plan.target.suffix:
+    if plan.directory is None and plan.target.suffix in ("", ".etcd"):
         reporting.note(f"{sentence} (for a data directory, end the name with a slash)")
     else:
         tell_detail(sentence)

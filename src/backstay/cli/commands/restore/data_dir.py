@@ -41,7 +41,10 @@ class DirectoryOptions:
 
     def directory_options(self, target: str) -> DataDirOptions | None:
         """The directories to create for `--to target`; None if `target` is a file. Raises `USAGE`, `MEMBERSHIP_INVALID`."""
-        if not is_directory_target(target) and not self.all_members:
+        has_usual_name = (
+            Path(target).name == f"{self.name or members.DEFAULT_NAME}.etcd"
+        )  # etcd's default for --data-dir
+        if not (is_directory_target(target) or has_usual_name or self.all_members):
             self._refuse_any(target)
             return None
         if self.keep_revision and self.bump_revision:

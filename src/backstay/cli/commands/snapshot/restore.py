@@ -6,12 +6,14 @@ This module reads the arguments, and shows the plan or the report. `backstay.sna
 from __future__ import annotations
 
 import contextlib
+import shutil
 from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from backstay import errors
+from backstay.cli import invocation
 from backstay.cli.command_groups import etcd_command
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import (
@@ -237,6 +239,9 @@ def next_steps(plan: RestorePlan) -> str:
     if others or not first.directory:
         return "Next: start etcd on each directory"
     start = f"start it with `{suggest(ROUTINE, 'etcd --name {} --data-dir {}', first.name, first.directory)}`"
+    if not plan.kubernetes_prefix and shutil.which("etcd", path=invocation.current().environment.get("PATH")) is None:
+        serve = suggest(OWN, "backstay serve --name {} --data-dir {}", first.name, first.directory)
+        return f"Next: start it with `{serve}`; etcd takes the same flags"
     if not plan.kubernetes_prefix:
         return f"Next: {start}"
     recover = suggest(OWN, "sudo backstay recover --from {}", first.directory)

@@ -15,8 +15,9 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import columns, pairs, printable
 from backstay.errors import ExitStatus
-from backstay.errors.findings import Severity, worst
+from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.suggest import OWN, suggest
+from backstay.formats.bbolt.findings import FILE_TRUNCATED
 from backstay.resolve.folders import needs_choice
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
 from backstay.snapshot.opened.downloads import shown, typed
@@ -72,16 +73,24 @@ def command(
         from backstay.cli.output.folder import show_verified
 
         return show_verified(call, [file, *map(Path, more)], unpacking, LEVELS[level], etcd_version)
+    return verify_file(call, file, unpacking, LEVELS[level], etcd_version)
+
+
+def verify_file(call: Call, file: Path, unpacking: Unpacking, level: Level, etcd_version: str = "") -> int:
+    """Verify one file or data directory, show the report, and return the exit status."""
     with (
         call.progress() as progress,
         open_store(file, refuse_in_use=False, unpacking=replace(unpacking, progress=progress)) as store,
     ):
-        verification = verify(store, LEVELS[level], etcd_version=etcd_version, progress=progress)
+        verification = verify(store, level, etcd_version=etcd_version, progress=progress)
     if worst(verification.findings) is Severity.ERROR:
         refuse_living(file)
     is_brief = not call.reporting.shows_rows and exit_status(verification.findings) is ExitStatus.OK
     is_brief = is_brief and verification.reached >= verification.wanted
-    call.show(as_data(file, verification), lambda: (one_line if is_brief else as_text)(file, verification))
+    text = one_line if is_brief else as_text
+    if _truncations(verification) and not call.reporting.verbose:
+        text = _truncated_text
+    call.show(as_data(file, verification), lambda: text(file, verification))
     if call.output is Format.TABLE and worst(verification.findings) is Severity.ERROR:
         call.reporting.note(f"Do not restore this file, but use another backup; {last_resort(typed(file))}")
     return exit_status(verification.findings)
@@ -132,6 +141,20 @@ def as_text(file: Path, verification: Verification) -> str:
     table = columns(("LEVEL", "CHECK", "RESULT", "LOOKED AT"), rows)
     parts = [head, table, findings_table(verification.findings), verdict(file, verification)]
     return "\n\n".join(part for part in parts if part)
+
+
+def _truncations(verification: Verification) -> list[Finding]:
+    return [
+        finding
+        for finding in verification.findings
+        if finding.code == FILE_TRUNCATED.code and finding.severity is Severity.ERROR
+    ]
+
+
+def _truncated_text(file: Path, verification: Verification) -> str:
+    """The report on a file without its end. All other findings may only follow from that."""
+    sentence = f"DAMAGED: do not restore {shown(file)}: it is cut off. -v shows every check."
+    return f"{findings_table(_truncations(verification))}\n\n{paragraph(printable(sentence))}"
 
 
 def one_line(file: Path, verification: Verification) -> str:
