@@ -162,7 +162,7 @@ SLIPS = [
     ("backup|near|--schedule|hourly", 2, "`sudo backstay deploy systemd --start` starts backups on a schedule"),
     ("backup|near|--compress", 2, "Every backup is compressed"),
     ("backup|near|--every|1h", 2, "the tier in backstay.toml says how often"),
-    ("backup|--to|near", 2, "Write the location without an option: `backstay backup REPO`"),
+    ("backup|--to|near", 2, "Write the location without an option: `backstay backup [REPO]`"),
     ("backup|create|nightly", 2, "Did you mean `backstay backup REPO --tag NAME`?"),
     ("backup|::{hostname}-{now}", 2, "the repository before `::` is missing"),
     ("restore|near|--data-dir|d", 2, "Did you mean `--to`?"),
@@ -207,7 +207,7 @@ def test_an_option_is_only_suggested_if_it_is_nearly_the_same_word(user: UserSes
 
 
 def test_an_error_names_variables_that_have_no_effect(user: UserSession) -> None:
-    said = user.type("backup", status=2, BACKSTAY_REPO="near", BACKSTAY_IDENTITY_FILE="k", BACKSTAY_SERVICE_HOST="a")[1]
+    said = user.type("init", status=2, BACKSTAY_REPO="near", BACKSTAY_IDENTITY_FILE="k", BACKSTAY_SERVICE_HOST="a")[1]
     assert "BACKSTAY_REPO has no effect: write the repository behind the command" in said
     assert "BACKSTAY_IDENTITY_FILE has no effect: did you mean BACKSTAY_IDENTITY?" in said
     assert "SERVICE" not in said

@@ -27,7 +27,7 @@ MAY_LOAD = {
     "snapshot save": CLIENT,
     "snapshot status": "",
     "snapshot restore": OWNER,
-    "backup": f"{CLIENT} {REPOSITORY} .config .history .kube .policy",
+    "backup": f"{CLIENT} {REPOSITORY} .config .history .host .kube .policy",
     "restore": f"{OWNER} {REPOSITORY} .history",
     "restore --to": f".https {REPOSITORY} .history",
 }

@@ -123,7 +123,7 @@ def test_a_host_without_etcd_gets_a_next_step(
     status, said = refusal(tmp_path / "empty", capsys, "--from", snapshot)
     assert status == ExitStatus.SOURCE_UNREACHABLE
     assert "no etcd was found on this host" in said
-    assert "next: run the command on a control-plane host" in said
+    assert "run the command on a control-plane host" in said
 
 
 def test_missing_write_permission_leads_to_sudo(

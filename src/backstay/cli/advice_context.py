@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import sys
+from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from typing import Any
 
@@ -12,7 +13,9 @@ import click
 
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import TYPED
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import Shell, Subjects, known, typed_in
+from backstay.runtime import machine
 from backstay.runtime.sudo_path import SUDO_PATH, programs_hidden_from_sudo
 
 _READ = ("source", "file", "damaged")
@@ -34,7 +37,7 @@ def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell
     shell = Shell(config=config, state_directory=state_directory, hidden_from_sudo=programs_hidden_from_sudo())
     if "SUDO_USER" not in environment or _INTERACTIVE.fullmatch(environment.get("SUDO_COMMAND", "")):
         is_service = os.geteuid() == 0 and "JOURNAL_STREAM" in environment
-        return shell._replace(user="root") if is_service else shell
+        return shell._replace(user="root") if is_service else shell._replace(owns_etcd=_owns_etcd(environment))
 
     import shutil
 
@@ -45,6 +48,12 @@ def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell
         config=config or environment.get("BACKSTAY_CONFIG", ""),
         state_directory=state_directory or environment.get("BACKSTAY_STATE_DIR", ""),
     )
+
+
+def _owns_etcd(environment: Mapping[str, str]) -> bool:
+    """Whether this user has backed up an etcd that was started by hand, on a host where root has set up no backups."""
+    starts = StateDirectory(machine.state_directory(environment)).manual_starts
+    return os.path.isdir(starts) and not os.path.exists(machine.system_configuration())
 
 
 def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:

@@ -171,6 +171,7 @@ def _in_addresses(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mis
         (told := flags.get("listen-client-urls"))
         and not flags.get("advertise-client-urls")
         and "config-file" not in flags
+        and not etcd.is_store
     ):
         right = told if {*map(host_of, urls_of(flags, "listen-client-urls"))}.isdisjoint(EVERYWHERE) else ""
         right = right or (with_host(with_host(told, "0.0.0.0", own), "::", own) if own else "")

@@ -43,6 +43,7 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.destinations import ConfiguredCopy
+from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.running_history import has_other_history
 from backstay.runtime.workers import ThreadedWorkers, outcome
@@ -252,6 +253,7 @@ class AgentRun(BaseRun):
         tools = self._wiring.tools
         progress = self._reporter.watch()
         is_named = self._options.connection.names_etcd
+        remember_start(options, self._access.environment)
         with read_cluster(options, tools.spill, clock=tools.clock, progress=progress, is_named=is_named) as source:
             if self._options.is_test and not self._will_drill():
                 self._test_restore(source)

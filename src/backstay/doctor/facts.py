@@ -50,7 +50,12 @@ _RECOVERABLE = (
     InstallationKind.KUBEADM_FILES,
     InstallationKind.STATEFULSET,
 )
-_WITHOUT_KUBERNETES = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.SETTINGS_FILE)
+_WITHOUT_KUBERNETES = (
+    InstallationKind.SYSTEMD,
+    InstallationKind.CONTAINER,
+    InstallationKind.SETTINGS_FILE,
+    InstallationKind.MANUAL,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -413,6 +418,8 @@ class Facts:
     @property
     def selected_dir(self) -> Path | None:
         """On a host with several etcds, the data directory of the examined one. The journals of the others do not count."""
+        if self.kind is InstallationKind.MANUAL:
+            return self.data_dir
         return self.data_dir if self.discovery is not None and self.discovery.selector else None
 
     @property
@@ -422,11 +429,13 @@ class Facts:
 
     @property
     def is_recoverable(self) -> bool:
-        """Whether `recover` can stop and start this etcd."""
+        """Whether `recover` can replace the data of this etcd."""
         etcd = self.installation
         if etcd is not None and etcd.container:
             return not self.is_data_unmounted and not etcd.stop_problem
-        return etcd is not None and etcd.kind in _RECOVERABLE and not etcd.process
+        if etcd is not None and etcd.kind is InstallationKind.MANUAL:
+            return etcd.member_count == 1 and not self.peers
+        return etcd is not None and etcd.kind in _RECOVERABLE
 
     @property
     def is_pod(self) -> bool:

@@ -16,6 +16,7 @@ from backstay.doctor.rule import Advice, Decision
 from backstay.doctor.service import doctor_on, etcd_log, is_pod_address, restart_steps
 from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.errors.unknown import Unknown
+from backstay.history.holds import LossFinding
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.recover.bootstrap.survivors import NO_LOG, Survivor
@@ -268,7 +269,7 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
         )
         return Decision(task, suggest(OWN, "sudo backstay keys {} --count", facts.newest_backup.path))
     if source is None and facts.repositories:
-        return suggest(OWN, "sudo backstay restore {} --to {}/", facts.repositories[0], target, note=why)
+        return _restore_from_repository(facts, target, why)
     if source is None or source.part is Part.LOG:
         task = "find a backup, and run doctor with --backups DIR; without one, `backstay snapshot salvage` saves what is left"
         from_log = "the log has all data: move member/snap/db aside, and run doctor again"
@@ -282,6 +283,20 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
     return suggest(
         OWN, "sudo backstay snapshot restore {}{} --data-dir {}", _with_options(source), later, target, note=why
     )
+
+
+def _restore_from_repository(facts: Facts, target: Path, note: str) -> Advice:
+    """After a loss, the newest backup may be that of the emptied etcd. The data is in the backup that the loss has held."""
+    if isinstance(facts.breaks, Unknown):
+        return facts.breaks
+    held = [found.kept for found in facts.breaks if isinstance(found, LossFinding) and found.kept is not None]
+    if not held:
+        return suggest(OWN, "sudo backstay restore {} --to {}/", facts.repositories[0], target, note=note)
+    kept = min(held, key=lambda backup: (backup.until, backup.is_plain))
+    if kept.is_plain:
+        return suggest(OWN, "sudo backstay restore {} --to {}/", kept.source, target, note=note)
+    repository = kept.source.removesuffix(f"@{kept.name}")
+    return suggest(OWN, "sudo backstay restore {} --at {} --to {}/", repository, kept.name, target, note=note)
 
 
 def ask_the_others(facts: Facts) -> Decision:

@@ -23,7 +23,7 @@ from backstay.errors.suggest import (
     on_host,
     suggest,
 )
-from backstay.errors.unknown import Unknown
+from backstay.errors.unknown import Unknown, known
 from backstay.host import UnitState
 from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
 from backstay.host.control_plane import ETCD, KUBELET
@@ -53,7 +53,7 @@ def repair(
     if isinstance(facts.stored, Unknown):
         return facts.stored
     etcd = facts.installation
-    if etcd is None:
+    if etcd is None or (etcd.start_command and not etcd.process):  # no repair could start that one
         return by_hand(facts, proof)
     # Several members in the settings may be waiting for their first start, unless the cluster has had backups.
     is_first_start = facts.is_new or (etcd.member_count > 1 and not facts.remembered_members)
@@ -77,7 +77,7 @@ def restart_steps(facts: Facts, etcd: Installation, changes: tuple[Step, ...]) -
         return (RestartPod(ETCD, etcd.manifest, is_changed=is_changed, data_dirs=data_directories_of(etcd)),)
     if etcd.container:
         return (RestartContainer(etcd.container, str(etcd.found_in) if is_changed else ""),)
-    return () if etcd.process else (RestartUnit(unit_of(facts)),)
+    return () if etcd.start_command else (RestartUnit(unit_of(facts)),)
 
 
 def by_hand(facts: Facts, proof: Finding) -> Decision:
@@ -89,6 +89,8 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
         )
         risk = "; its data is inside the container, and is lost with it" if "data-dir" in etcd.unmounted else ""
         return Decision(f"{proof.remedy}; docker needs a new container for that{risk}", look)
+    if etcd is not None and etcd.start_command:
+        return Decision(f"{proof.remedy}. This etcd was started by hand, with `{etcd.start_command}`")
     sources = (etcd.sources or (etcd.found_in,)) if etcd is not None else ()
     return Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -n {}", arguments(sources)) if sources else NO_COMMAND)
 
@@ -96,6 +98,10 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
 def start_etcd(facts: Facts) -> Advice:
     """Start the service that runs etcd. If the service runs or has failed, its log says why etcd does not."""
     etcd, name = facts.installation, KUBELET if facts.is_pod else unit_of(facts)
+    if etcd is not None and etcd.start_command:
+        if known(facts.breaks) and facts.is_recoverable:  # its directory has the data from after a loss
+            return suggest(OWN, "sudo backstay recover", note="a backup has data that this etcd has lost")
+        return Command(etcd.start_command)
     if etcd is not None and etcd.container:
         return suggest(
             ROUTINE, "sudo docker start {}", etcd.container, note=advice("if it exits again: {}", etcd_log(facts))
@@ -153,6 +159,8 @@ def etcd_log(facts: Facts) -> Command:
         return suggest(READ_ONLY, "sudo docker logs --tail 50 {}", facts.installation.container)
     if isinstance(facts.log, Log) and facts.log.place.startswith("/"):
         return suggest(READ_ONLY, "sudo tail -n 30 {}", facts.log.place)
+    if facts.kind is InstallationKind.MANUAL:  # it logs to its terminal
+        return NO_COMMAND
     return pod_log(facts, ETCD) if facts.is_pod else show_log(facts.services, unit_of(facts))
 
 

@@ -105,6 +105,11 @@ class StateDirectory:
         return self.path / "removed-units"
 
     @property
+    def manual_starts(self) -> Path:
+        """The command lines of the etcds that were started by hand. No setting moves them from the user's usual directory."""
+        return self.path / "manual-starts"
+
+    @property
     def logs(self) -> Path:
         """The diagnostic logs."""
         return self.path / "log"

@@ -53,6 +53,8 @@ class Shell(NamedTuple):
     """On a host with several etcds: the --data-dir with which `doctor` and `recover` select the same one."""
     hidden_from_sudo: frozenset[str] = frozenset()
     """The programs in /usr/local/bin, if sudo does not search there."""
+    owns_etcd: bool = False
+    """Whether this user has started etcd by hand, and so needs no sudo for its files and its backups."""
 
     def path_of(self, program: str) -> str:
         """The name under which sudo finds `program`."""
@@ -106,6 +108,11 @@ def typed_in(shell: Shell) -> Iterator[None]:
 def selecting(data_dir: str) -> AbstractContextManager[None]:
     """`doctor` and `recover` get this --data-dir, if it is not empty, when they are suggested in this block."""
     return typed_in(current_shell()._replace(data_dir=data_dir))
+
+
+def owning_etcd(is_owner: bool) -> AbstractContextManager[None]:
+    """Commands that are suggested in this block are for a user who has started etcd by hand, or for one who has not."""
+    return typed_in(current_shell()._replace(owns_etcd=is_owner))
 
 
 def with_known_values(function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:

@@ -19,6 +19,7 @@ replaces the others. A sentence with commands between backticks is a template to
     advice("the backup is damaged: run `backstay repair REPO`")
 
 A template has `sudo` if the command always needs root. Under sudo, the other commands of backstay get it too.
+A user who has started etcd by hand needs it only for the system's services.
 
 Only templates are parsed, never a finished text. A `Command` keeps its parts, and is written anew for ssh or for another shell.
 """
@@ -29,6 +30,7 @@ import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
+from itertools import zip_longest
 from typing import Any, NamedTuple, Protocol
 
 from backstay.errors.known_values import Shell, current_shell, known_subjects
@@ -403,13 +405,22 @@ def _sentence(pieces: Sequence[str]) -> Sentence:
     return sentence
 
 
-def _written(parts: Iterable[_Part], shell: Shell) -> str:
+def _written(parts: Sequence[_Part], shell: Shell) -> str:
     texts, after_sudo = [], False
-    for part in parts:
+    for part, following in zip_longest(parts, parts[1:]):
+        if isinstance(part, _Sudo) and shell.owns_etcd and not shell.user and _is_open_to_owner(following):
+            continue
         as_root = shell._replace(program=shell.path_of(shell.program), user="") if after_sudo else shell
         texts.append(part.written(as_root))
         after_sudo = isinstance(part, _Sudo)
     return "".join(texts)
+
+
+def _is_open_to_owner(part: _Part | None) -> bool:
+    """Whether this program needs root only because etcd's files and backups usually belong to root."""
+    if isinstance(part, _Call):
+        return not part.name.startswith("deploy")
+    return isinstance(part, _Program) and part.name in ("cat", "du", "fuser", "ls", "tail")
 
 
 def _runs(parts: Iterable[_Part], name: str) -> bool:

@@ -128,7 +128,10 @@ def hold_finding(place: str, hold: OpenHold) -> LossFinding:
     elif hold.is_suspicion:
         finding = suspicion_finding(place, hold.evidence, hold.source, hold.removal)
     else:
-        remedy = f"to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, {hold.removal}"
+        remedy = advice(
+            "to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, {}",
+            hold.removal,
+        )
         finding = HISTORY_BREAK.at(place, hold.evidence, remedy=remedy)
     return LossFinding.of(finding, hold.kept)
 

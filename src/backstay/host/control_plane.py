@@ -5,6 +5,7 @@
     container     docker runs it
     pod           it belongs to a StatefulSet
     k0s           k0s runs it, and systemd runs k0s
+    person        somebody starts it by hand
 
 recover stops them in `STOP_ORDER` and starts them in reverse order. A `Component` is what a plan records of a program;
 `member/` inspects and controls it.
@@ -36,6 +37,7 @@ class Supervisor(Enum):
     CONTAINER = "container"
     STATEFULSET = "pod"
     K0S = "k0s"
+    PERSON = "person"
 
     @property
     def has_files(self) -> bool:
@@ -46,6 +48,7 @@ class Supervisor(Enum):
 @dataclass(frozen=True, slots=True)
 class Component:
     """One program. `place` is the name of its unit, container or pod, or the path at which this process can open its manifest.
+    If a person starts the program, `place` is the command for that.
 
     `data_directories` are the possible values of the process's --data-dir: the path in its container, and the path on the host.
     `data_directories` is empty for all programs except etcd.

@@ -308,6 +308,8 @@ class Recovery:
             self._refuse_bound(plan, answers)
             if journal.state not in IN_ROLLBACK:
                 _refuse_without_old_data(journal)
+                if journal.has_begun("exchange"):
+                    self.require_stopped_by_hand(plan)
                 instead = advice(AS_IT_IS) if standby is not None else _instead_of_rollback(journal)
                 refuse_going_back_alone(plan, work.credentials, work.clock, instead)
                 refuse_unnamed([self.rollback_loss(before, cluster_name)], cluster_name)
@@ -330,6 +332,7 @@ class Recovery:
                 started=started,
                 journal=str(journal.path),
                 notes=what_remains(plan),
+                start_command=plan.start_command,
             )
 
     def stop_new_member(self, journal: RecoveryJournal) -> None:
@@ -344,6 +347,17 @@ class Recovery:
         if not tools.skip_preflight:
             members = Members(tools.host, disk=tools.disk, clock=tools.clock, aside=plan.aside)
             control_plane.require_restartable(map(members.of_component, plan.components))
+
+    def require_stopped_by_hand(self, plan: HostPlan) -> None:
+        """Raise `DIRECTORY_IN_USE` if the etcd of `plan` runs, and only a person can stop it."""
+        if not plan.start_command:
+            return
+        (etcd,) = plan.components
+        try:
+            Members(self._tools.host, clock=self._tools.clock).of_component(etcd).stop()
+        except errors.DirectoryInUse as problem:
+            problem.next_step += "; then run the same command again"
+            raise
 
     def require_undoable(self, journal: RecoveryJournal) -> None:
         """Raise `SOURCE_NOT_FOUND` if the old data is gone, and `START_PREVENTED`."""
@@ -426,6 +440,7 @@ class Recovery:
                 self.refuse_unfinished()
                 Recovery(replace(tools, data_dir=plan.data_directory)).refuse_unfinished()
             _refuse_overtaken(plan, self._newest())
+            self.require_stopped_by_hand(plan)
             if fetched is not None and isinstance(plan, InstallingPlan) and plan.staging is not None:
                 move(fetched, plan.staging, tools.disk)
             journal = journals.create(directory, plan, tools.disk, tools.clock, task)

@@ -123,7 +123,7 @@ def open_old_data(plan: HostPlan) -> OpenedStore:
 
 def may_serve_alone(plan: HostPlan) -> bool:
     """Whether it is worth waiting for etcd after a rollback: its old data opens, and it needs no other host."""
-    if is_of_several(plan):
+    if is_of_several(plan) or plan.start_command:
         return False
     try:
         with open_old_data(plan):

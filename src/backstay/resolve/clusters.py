@@ -87,21 +87,21 @@ def reach(
     *,
     root: Path | None = None,
     listens: Callable[[Endpoint], bool] = listens,
-    data_dir: Path | None = None,
+    discovery: Discovery | None = None,
 ) -> Reached:
-    """The options for a connection to the etcd that the user means. `data_dir` selects one of several on this host.
+    """The options for a connection to the etcd that the user means. A caller that has searched this host passes its `discovery`.
 
     Raises `NO_ETCD_FOUND`, whose details are the searched places; `CREDENTIALS_UNREADABLE`, with the users who may read the files;
     and `USAGE` for settings that contradict each other.
     """
-    reached = _choose(connection, root or machine.root(), listens, data_dir)
+    reached = _choose(connection, root or machine.root(), listens, discovery)
     if connection.insecure_skip_tls_verify:
         return replace(reached, reasons=(*reached.reasons, _UNVERIFIED))
     return reached
 
 
 def _choose(
-    connection: ConnectionSettings, root: Path, listens: Callable[[Endpoint], bool], data_dir: Path | None
+    connection: ConnectionSettings, root: Path, listens: Callable[[Endpoint], bool], discovery: Discovery | None
 ) -> Reached:
     if connection.discovery_srv is not None:
         connection = _found_in_dns(connection, connection.discovery_srv)
@@ -109,7 +109,7 @@ def _choose(
         return _use_given_endpoints(connection, root)
     from backstay.host.discovery import discover  # slow to import, and not needed if endpoints are given
 
-    discovery = discover(root, data_dir=data_dir)
+    discovery = discovery or discover(root)
     if discovery.chosen is None:
         return _use_default_endpoint(connection, discovery, listens)
     installation = discovery.chosen

@@ -31,6 +31,7 @@ from backstay.resolve.breaks import name_of, warn_of
 from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.clusters import reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.repositories import Access, state_of
 from backstay.resolve.repository_names import configured_cluster
 from backstay.runtime.clock import SystemClock
@@ -55,6 +56,7 @@ class BackupRequest:
     companion_recipients: tuple[str, ...] = ()
     scratch: Path | None = None
     adopt_log: bool = False
+    is_dry_run: bool = False
 
 
 class ManualBackup:
@@ -108,7 +110,10 @@ class ManualBackup:
     def reach(self) -> ConnectionOptions:
         """The connection to the running etcd."""
         connection = self._request.ask_password(self._connection)
-        return reach_and_report(connection, self._reporter, root=self._access.root).options
+        options = reach_and_report(connection, self._reporter, root=self._access.root).options
+        if not self._request.is_dry_run:
+            remember_start(options, self._access.environment)
+        return options
 
     @contextmanager
     def open_source(self, progress: Progress) -> Iterator[BackupSource]:

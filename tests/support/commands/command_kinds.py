@@ -23,13 +23,14 @@ _READING = (
     r"talosctl (-n \S+ )?(get|logs|service etcd$)",
     r"kubeadm certs check-expiration|etcdctl (member list|endpoint|alarm list)",
     r"iptables -[SL]|nft list|ufw status|firewall-cmd --list-\S+",
-    r"ssh -N|ssh \S+$|export",
+    r"ssh -N|ssh \S+$|export|cd",
 )
 _SERVICES = (
     r"systemctl (--\S+ )*(start|stop|restart|reload|daemon-reload|enable|disable|reset-failed|\{\})",
     r"(rc-service|service) \S+ (start|stop|restart|\{\})",
     r"(docker|podman|nerdctl) (start|restart|unpause)",
     r"etcd --name \S+ --data-dir \S+$",
+    r"kill (\{\}|[\d ]+)$",  # SIGTERM stops an etcd that was started by hand, as `systemctl stop` does for a unit
     r"mount [^-\s]\S*$",  # as /etc/fstab says
 )
 _INSTALLATIONS = (  # each adds something, and leaves alone what exists

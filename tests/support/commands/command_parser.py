@@ -15,7 +15,7 @@ from backstay.cli.invocation import Invocation
 
 def backstay_lines(line: str) -> Iterator[list[str]]:
     """The arguments of each call of backstay in a shell line."""
-    for call in re.split(r"\||&&|;|<\(|\$\(", line):
+    for call in re.split(r"\||&&| &(?= |$)|;|<\(|\$\(", line):
         before, found, arguments = call.partition("backstay ")
         if found and not before.strip(" $").replace("sudo", "").strip():
             yield shlex.split(re.split(r"[<>)]", arguments)[0], comments=True)

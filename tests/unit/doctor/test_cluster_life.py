@@ -175,7 +175,7 @@ def test_the_last_message_of_k0s_is_an_error_of_its_journal() -> None:
     [
         {"kind": InstallationKind.CONTAINER, "container": "etcd", "stop_problem": "--rm"},
         {"kind": InstallationKind.OPENSHIFT},
-        {"process": 77},
+        {"kind": InstallationKind.MANUAL, "process": 77},
     ],
     ids=["docker", "OpenShift", "by hand"],
 )

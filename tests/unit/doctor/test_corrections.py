@@ -284,7 +284,7 @@ def test_an_etcd_that_somebody_has_started_by_hand_is_found(tmp_path: Path) -> N
     )
     started = Mock(root=tmp_path, path=LocalHost(tmp_path).path, processes=lambda: (process,))
     (found,) = machine.started_by_hand(started)
-    assert (found.process, found.endpoint, found.data_dir) == (7, "http://127.0.0.1:5879", tmp_path / "srv/a.etcd")
+    assert (found.process, found.endpoint, found.data_dir) == (7, "http://127.0.0.1:5879", Path("/srv/a.etcd"))
     (tmp_path / "proc/7/root").mkdir(parents=True)  # as in a container, for example of kind
     assert machine.started_by_hand(started) == []
 

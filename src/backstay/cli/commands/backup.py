@@ -11,6 +11,7 @@ from backstay.backups.companions.paths import LAYOUTS
 from backstay.backups.create.create import BackupPlan, BackupReport, plan_backup
 from backstay.backups.create.settings import BackupOptions
 from backstay.cli.commands.restore.companions import companion_plain
+from backstay.cli.options.backup_arguments import DestinationArgument
 from backstay.cli.options.packed_snapshots import adopt_log_option
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import ask_password, connection_options
@@ -83,6 +84,7 @@ from backstay.text.values import size_text
     help="The directory for the temporary snapshot.",
 )
 @adopt_log_option
+@click.argument("repository", cls=DestinationArgument, metavar="[REPO]")
 def command(
     call: RepositoryCall,
     *,
@@ -108,7 +110,8 @@ def command(
     EncryptionConfiguration, kubeconfigs and tokens. --companion-recipient encrypts these files for another public key. Then a
     person can restore etcd's data without getting the cluster's private keys.
 
-    If backstay.toml has the cluster and REPO, the command uses the settings of that file, also its `companions`.
+    If backstay.toml has the cluster and REPO, the command uses the settings of that file, also its `companions`. If it has
+    only one repository, you can leave REPO out.
 
     For backups on a schedule, use `backstay run`; for a plain file, `backstay snapshot save`.
     """
@@ -125,6 +128,7 @@ def command(
         companion_recipients=companion_recipients,
         scratch=scratch,
         adopt_log=adopt_log,
+        is_dry_run=call.dry_run,
     )
     backup = ManualBackup(request, call.access, call.reporting)
     keep_small_blocks()

@@ -33,12 +33,14 @@ from backstay.doctor.rule import Check
 from backstay.doctor.subjects import releases, stalls
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
+from backstay.errors.known_values import owning_etcd
 from backstay.host import LocalHost
+from backstay.host.manual import ManualHost
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.recovery.doctor_search import search_for
+from backstay.resolve.recovery.doctor_search import host_to_examine, search_for
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
@@ -147,7 +149,7 @@ def command(
 
         return examine_hosts(call, host_names, checks, connection, data_dir=data_dir, fix=fix, cause=cause)
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
-    host = LocalHost(host_root(environment))
+    host = LocalHost(host_root(environment)) if snapshot or data_dir else host_to_examine(connection, environment)
     if (fix or undo) and not call.dry_run:
         refuse_other_administrator(host)
         invocation.current().log.keep(host.path(SYSTEM_STATE), "repair")
@@ -169,8 +171,9 @@ def command(
                 takes_vitals=stalls.stalls in checks,
             )
 
-        facts = gather(find, host, call.clock, progress)
-        diagnosis = diagnose_with(checks, facts)
+        with owning_etcd(isinstance(host, ManualHost)):
+            facts = gather(find, host, call.clock, progress)
+            diagnosis = diagnose_with(checks, facts)
         if checks:
             _log.info(
                 "the cause is `%s`; findings: %s", diagnosis.cause, [finding.code for finding in diagnosis.findings]

@@ -28,6 +28,7 @@ from backstay.cli.grammar import (
 )
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import CommandBody
+from backstay.errors.suggest import advice
 from backstay.resolve.default_repository import (
     configured_repositories,
     is_backup_name,
@@ -59,6 +60,23 @@ class RepositoryArgument(CompletedArgument):
         if arguments or not (repositories := _repositories(ctx, words)):
             return words
         return [_repository(ctx, words, repositories, or_first=self._takes_first).entry.name, *words]
+
+
+class DestinationArgument(CompletedArgument):
+    """REPO of a command that writes. It can be left out only if there is no choice."""
+
+    def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
+        if arguments_of(words):
+            return words
+        names = [named.entry.name for named in _repositories(ctx, words)]
+        if len(names) > 1:
+            raise errors.USAGE.error(
+                "you must specify the repository, because backstay.toml has several",
+                next_step=advice(
+                    "add one of these names: {}. `backstay run --now` backs up to all of them", ", ".join(names)
+                ),
+            )
+        return [*names, *words]
 
 
 class SourceArgument(CompletedArgument):

@@ -22,7 +22,8 @@ def as_typed(
     started_as = started_as or sys.argv[0]
     is_root = os.geteuid() == 0 if is_root is None else is_root
     shell = command.shell._replace(uses_sudo=not is_root or shutil.which("sudo", path=SUDO_PATH) is not None)
-    searched = SUDO_PATH if shell.uses_sudo and command.needs_root else environment.get("PATH", "")
+    needs_sudo = shell.uses_sudo and command.needs_root and not shell.owns_etcd
+    searched = SUDO_PATH if needs_sudo else environment.get("PATH", "")
     if Path(started_as).name == "backstay" and shutil.which("backstay", path=searched) is None:
         shell = shell._replace(program=os.path.abspath(started_as))
     return command.for_shell(shell)

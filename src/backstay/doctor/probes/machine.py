@@ -26,10 +26,9 @@ from backstay.host.accounts import ids_of
 from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, settled_readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_ORDER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, systemd, systemd_unit
-from backstay.host.discovery.identity import with_own_addresses
-from backstay.host.discovery.manual_start import read_process
 from backstay.host.discovery.pod_manifest import mapping_of, read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
+from backstay.host.manual import running_etcds
 from backstay.host.member.find import Members
 from backstay.host.member.kubelet import expired_certificate
 from backstay.host.service_commands import manager_of
@@ -202,15 +201,7 @@ def unmanaged_etcd(found: EtcdHost, options: ConnectionOptions | None, host: Hos
 
 def started_by_hand(host: Host) -> list[Installation]:
     """The etcds of a host without a unit or a manifest. The settings of one in a container, as of kind, name other files."""
-    files, found = HostFiles(host.root), []
-    for process in host.processes():
-        root, log = host.path(f"/proc/{process.pid}/root"), host.path(f"/proc/{process.pid}/fd/2")
-        if process.name == "etcd" and process.runs("etcd"):
-            with contextlib.suppress(OSError, ValueError):
-                if not os.path.lexists(root) or root.samefile(host.root):
-                    output = log.resolve() if log.is_file() else None
-                    found.append(read_process(files, process.pid, process.arguments, process.variables, output))
-    return with_own_addresses(found)
+    return [found.etcd for found in running_etcds(host)]
 
 
 def is_closed(path: Path) -> bool:

@@ -28,6 +28,7 @@ from backstay.formats.wal import reader
 from backstay.host.bootstrap_guard_manifest import is_guarded
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
+from backstay.host.member.manual import stop_advice
 from backstay.recover.bootstrap.survivors import NO_LOG
 from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED
 from backstay.snapshot.opened.downloads import shown
@@ -360,6 +361,9 @@ def data_unmounted(facts: Facts, proof: Finding) -> Advice:
 def data_removed(facts: Facts, proof: Finding) -> Advice:
     """The process may have the only copy, so nothing may restart it before a person has saved that."""
     assert facts.data_dir is not None
+    if facts.kind is InstallationKind.MANUAL and facts.is_recoverable:
+        stop = stop_advice([process.pid for process in facts.etcd_processes], has_lost_files=True)
+        return Decision(advice("{}; then run `backstay recover`", stop))
     path = facts.removed_file.link if facts.removed_file is not None else facts.data_dir / "member" / "snap"
     return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", path))
 

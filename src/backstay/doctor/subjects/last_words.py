@@ -16,6 +16,7 @@ from backstay.doctor.signatures import SERVER_REFUSES, Signature
 from backstay.doctor.subjects import disk, kubelet, members, process, quorum, tls
 from backstay.doctor.vitals.log_events import PHRASES, EventKind
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.host.discovery import InstallationKind
 from backstay.host.images import ImageState
 from backstay.host.journald import KLOG
 from backstay.host.logs import BEGINS, LONGEST, Log, fatal_text, is_error, message_of
@@ -59,6 +60,7 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
         f"a signal has ended etcd {'once' if log.killed == 1 else f'{log.killed} times'} within minutes of its start"
     )
     is_ended = log.killed >= (1 if facts.has_other_cgroup_driver or facts.is_start_pending else FEWEST_KILLS)
+    is_ended &= facts.kind is not InstallationKind.MANUAL  # a signal is the usual way to stop that one
     is_cut_off = facts.live is not None and facts.live.cut_off
     if facts.serves and not is_cut_off:  # it may serve for some minutes before the next signal
         yield from [kubelet.ENDED_FROM_OUTSIDE.at(log.place, ended)] if is_ended else []

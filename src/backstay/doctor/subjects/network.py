@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from datetime import timedelta
 from ipaddress import ip_address
 
@@ -185,7 +186,9 @@ def exposure(facts: Facts) -> Iterator[Finding]:
                 str(etcd), f"listens on {', '.join(beyond)} port {port}, without client certificates"
             )
         else:
-            yield NO_CLIENT_CERTIFICATE.at(str(etcd), "--client-cert-auth is not set")
+            found = NO_CLIENT_CERTIFICATE.at(str(etcd), "--client-cert-auth is not set")
+            # That is the default of a store on somebody's own machine.
+            yield replace(found, severity=Severity.NOTE) if etcd.kind is InstallationKind.MANUAL else found
     connected = {connection.pid for connection in facts.connections}
     if others := {process.name for process in facts.processes if process.pid in connected} - _EXPECTED_CLIENTS:
         yield OTHER_CLIENTS.at(f"port {port}", f"connected programs: {', '.join(sorted(others))}")

@@ -30,6 +30,7 @@ class InstallationKind(Enum):
     STATEFULSET = "pod of a StatefulSet"
     K0S = "k0s without a systemd unit"
     SETTINGS_FILE = "settings file"
+    MANUAL = "etcd that was started by hand"
     KUBEADM_FILES = "kubeadm files"
     EXTERNAL = "external etcd of the API server"
 
@@ -65,6 +66,9 @@ class Installation:
     `lasting_url`       what backstay.toml must have in place of `endpoint`, if that changes when the container starts
     `run_again`         the arguments of `docker run` that create the same container
     `process`           the id of its process, if somebody has started it by hand
+    `start_command`     the line with which a shell starts such an etcd again
+    `is_store`          whether such an etcd, or that of a unit, is `backstay serve`
+    `store_keys`        the --encryption-config of a store that was started by hand
     `has_own_network`   whether that container cannot use the addresses of the host
     `is_enabled`        whether systemd starts its unit at boot
     `program`, `working_directory`, `open_files` (LimitNOFILE=), `service_type` (Type=), `output` (the log, if it is a file)
@@ -109,6 +113,9 @@ class Installation:
     sources: tuple[Path, ...] = ()
     stop_problem: str = ""
     lasting_url: str = ""
+    start_command: str = ""
+    is_store: bool = False
+    store_keys: Path | None = None
 
     @property
     def endpoint(self) -> str:
@@ -227,6 +234,8 @@ class EtcdHost:
     cluster_node: str = ""
     """On a host without an etcd: a container that is a control-plane node."""
     is_selected: bool = False
+    neighbours: frozenset[Path] = frozenset()
+    """Beside an etcd that was started by hand: the data directories of other etcds, which are not in `found`."""
 
     def others_than(self, etcd: Installation) -> tuple[Installation, ...]:
         """The other etcds that this host runs. Old settings for the same endpoint, such as a copy of a manifest, do not count."""
@@ -238,7 +247,9 @@ class EtcdHost:
     def directories_of_others(self, etcd: Installation | None) -> frozenset[Path]:
         """The data directories of the other etcds that this host starts. Even while those are down, they are not for `etcd`."""
         others = self.others_than(etcd) if etcd is not None else ()
-        return frozenset(other.data_dir for other in others if other.data_dir and other.is_enabled and other.flags)
+        return self.neighbours.union(
+            other.data_dir for other in others if other.data_dir and other.is_enabled and other.flags
+        )
 
     @property
     def selector(self) -> str:
@@ -248,7 +259,7 @@ class EtcdHost:
     @property
     def is_standalone(self) -> bool:
         """Whether the user has named an etcd that neither the kubelet nor a distribution of Kubernetes runs."""
-        kinds = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER)
+        kinds = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.MANUAL)
         return self.is_selected and self.chosen is not None and self.chosen.kind in kinds and self.k0s is None
 
     def pods_running(self, program: str) -> tuple[StaticPod, ...]:

@@ -1,24 +1,61 @@
-"""Describes an etcd that somebody has started by hand: no unit, manifest or container names its settings.
-
-`doctor` calls it with the command line and the environment of the process.
-"""
+"""Describes an etcd that somebody has started by hand: no unit, manifest or container names its settings."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
+from backstay.errors.suggest import quoted
 from backstay.host.discovery import etcd_flags, systemd, systemd_unit
+from backstay.host.discovery.command_lines import serve_arguments
 from backstay.host.discovery.host_files import HostFiles
-from backstay.host.discovery.installation import Installation, InstallationKind
+from backstay.host.discovery.installation import EtcdHost, Installation, InstallationKind
 
 
-def read_process(
-    files: HostFiles, pid: int, arguments: Sequence[str], variables: Mapping[str, str], output: Path | None
-) -> Installation:
-    """The etcd of a process. `output` is the file to which it writes its log. Raises `OSError` for an unreadable settings file."""
-    settings = {**etcd_flags.of_variables(variables), **etcd_flags.of_words(arguments[1:])}
-    service = systemd_unit.UnitService([], "", variables, variables.get("PWD", ""))
-    found = systemd.describe(files, f"/proc/{pid}/cmdline", InstallationKind.SETTINGS_FILE, settings, service)
-    return replace(found, process=pid, output=output)
+class ManualStart(NamedTuple):
+    """How an etcd was started. `user` is empty if that is the user of backstay. `output` is the file with its log, if any."""
+
+    arguments: tuple[str, ...]
+    variables: Mapping[str, str]
+    working_directory: str
+    user: str = ""
+    output: str = ""
+
+    @property
+    def command(self) -> str:
+        """The line with which a shell starts it again."""
+        as_user = ("sudo", "-u", quoted(self.user)) if self.user else ()
+        variables = (f"{name}={quoted(value)}" for name, value in self.variables.items())
+        words = (*as_user, *variables, *map(quoted, self.arguments))
+        return " ".join(("cd", quoted(self.working_directory), "&&", *words))
+
+    def describe(self, pid: int = 0) -> Installation:
+        """The etcd; `pid` is its process, if it runs. Raises `OSError` and `ValueError` for an unreadable settings file."""
+        typed = etcd_flags.of_words(self.arguments[1:])
+        settings = {**etcd_flags.of_variables(self.variables), **typed}
+        service = systemd_unit.UnitService([], "", self.variables, self.working_directory)
+        files = HostFiles(Path("/"))  # it sees the same files as this process
+        found = systemd.describe(files, self.working_directory, InstallationKind.MANUAL, settings, service)
+        keys = typed.get("encryption-config")
+        return replace(
+            found,
+            process=pid,
+            user=self.user,
+            output=Path(self.output) if self.output else None,
+            start_command=self.command,
+            is_store=serve_arguments(self.arguments) is not None,
+            store_keys=Path(self.working_directory, keys) if keys else None,
+        )
+
+
+class FilesOfManualHost(HostFiles):
+    """The files of a host on which a command works on `etcd`, which was started by hand. A search finds only that one."""
+
+    def __init__(self, root: Path, etcd: Installation, neighbours: frozenset[Path]) -> None:
+        super().__init__(root)
+        reason = f"found {etcd} at {etcd.endpoint}, data in {etcd.data_dir}"
+        self.found = EtcdHost(
+            found=(etcd,), chosen=etcd, reasons=(reason,), looked_at=(), is_selected=True, neighbours=neighbours
+        )

@@ -34,6 +34,7 @@ from backstay.host.discovery.installation import (
     K0sController,
     StaticPod,
 )
+from backstay.host.discovery.manual_start import FilesOfManualHost
 
 INSTALLATION_UNREADABLE = declare(
     "installation-unreadable",
@@ -61,6 +62,8 @@ def discover(
 
     Raises no error: files that cannot be read are in the `findings` of the result.
     """
+    if isinstance(files, FilesOfManualHost):
+        return files.found
     files = files or HostFiles(root)
     servers = k3s_rke2.find_servers(files)
     manifests = _manifests(files, servers)

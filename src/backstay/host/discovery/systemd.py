@@ -24,6 +24,8 @@ from backstay.host.discovery.static_pod import describe_api_server
 from backstay.host.interface import is_proxy
 
 UNIT = "etcd.service"
+_STORE_UNIT = "backstay.service"
+"""The name that `backstay serve --print-systemd-unit` proposes."""
 SETTINGS_FILES = (
     "/etc/default/etcd",
     "/etc/sysconfig/etcd",
@@ -45,7 +47,7 @@ _ROOT = "/"
 def units_of_etcd(files: HostFiles) -> list[str]:
     """The unit files that run an etcd: `etcd.service`, even if it has a mistake, and all other units that certainly run etcd."""
     found = [path] if (path := systemd_unit.find_unit(files, UNIT)) is not None else []
-    for name in [*systemd_unit.unit_names(files, "*etcd*.service"), k0s_snap.K0S_UNIT]:
+    for name in [*systemd_unit.unit_names(files, "*etcd*.service"), _STORE_UNIT, k0s_snap.K0S_UNIT]:
         if name != UNIT and (path := systemd_unit.find_unit(files, name)) is not None and _runs_etcd(files, path):
             found.append(path)
     if not found and files.is_file(INIT_SCRIPT):
@@ -86,6 +88,7 @@ def read_unit(files: HostFiles, host_path: str) -> Installation:
         set_twice=tuple(sorted(typed.keys() & told_by_variables.keys())) if "config-file" not in found.flags else (),
         program=files.path(program) if program else None,
         is_enabled=systemd_unit.is_enabled(files, unit) or not is_unit,
+        is_store=command_lines.serve_arguments(service.words) is not None,
         open_files=service.open_files,
         service_type=service.type,
         strays=etcd_flags.strays(words or ()) if container is None else (),

@@ -20,6 +20,7 @@ from backstay.host.member.container import ContainerMember
 from backstay.host.member.interface import HostMember
 from backstay.host.member.k0s import K0sMember
 from backstay.host.member.kubelet import Kubelet
+from backstay.host.member.manual import ManualMember
 from backstay.host.member.pod import PodMember
 from backstay.host.member.static_pod import ETCD_LOGS, StaticPodMember
 from backstay.host.member.unit import UnitMember
@@ -46,6 +47,8 @@ class Members:
         directories = data_directories_of(etcd)
         if etcd.kind is InstallationKind.STATEFULSET:
             return self._pod(directories)
+        if etcd.kind is InstallationKind.MANUAL:
+            return self._manual(directories)
         if etcd.container:
             return self.container(etcd.container, directories)
         if etcd.kind in ETCD_LOGS:
@@ -62,6 +65,8 @@ class Members:
             return self.container(component.place, component.data_directories)
         if component.supervisor is Supervisor.STATEFULSET:
             return self._pod(component.data_directories)
+        if component.supervisor is Supervisor.PERSON:
+            return self._manual(component.data_directories)
         return self.unit(component.name, component.place, component.data_directories)
 
     def static_pod(self, program: str, manifest: Path, data_directories: tuple[str, ...] = ()) -> StaticPodMember:
@@ -97,6 +102,9 @@ class Members:
     def unmanaged(self, data_directories: tuple[str, ...]) -> UnmanagedMember:
         """An etcd of which only the data directory is known."""
         return UnmanagedMember(host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories)
+
+    def _manual(self, data_directories: tuple[str, ...]) -> ManualMember:
+        return ManualMember(host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories)
 
     def _pod(self, data_directories: tuple[str, ...]) -> HostMember:
         if not isinstance(self._host, PodHost):
@@ -137,6 +145,15 @@ def find_components(
     """`etcd`, and `with_kubernetes` the other programs of the control plane on this host, in the order of `STOP_ORDER`."""
     if etcd.unit == K0S_UNIT:
         return _components_of_k0s(host, etcd)
+    if etcd.kind is InstallationKind.MANUAL:
+        by_hand = Component(
+            name=ETCD,
+            supervisor=Supervisor.PERSON,
+            place=etcd.start_command,
+            was_running=False,
+            data_directories=data_directories_of(etcd),
+        )
+        return (by_hand,)
     components = []
     for name in STOP_ORDER if with_kubernetes else (ETCD,):
         if name == ETCD and (etcd.container or etcd.kind is InstallationKind.STATEFULSET):

@@ -34,6 +34,7 @@ from backstay.recover.bootstrap.survivors import Survivor, agrees, look
 from backstay.recover.data_stamp import DataStamp, data_has_changed, has_other_data, stamp_of
 from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
+from backstay.recover.host.eligibility import refuse_manual_member
 from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.facts import HostFacts, gather_host, why_api_server_unready
 from backstay.recover.host.new_host import FilesOfNewHost
@@ -198,6 +199,8 @@ def gather_facts(
         )
         old = with_remembered(old, options.remembered_members, options.former_members, options.seen, found.etcd, clock)
         health = asked.result() if asked is not None else None
+    if old.others:
+        refuse_manual_member(found.etcd)
     why_healthy = _describe_health(health)
     if why_healthy and old.was_emptied:
         why_healthy += (

@@ -405,6 +405,8 @@ def _steps(
         f"{exchange.live} to {exchange.kept}, and the restored directory into its place" for exchange in exchanges
     )
     steps.append(PlannedStep("exchange", f"move {swapped}", _RENAME_SECONDS))
+    if facts.etcd.start_command:
+        return steps
     if facts.old.joining and can_be_guarded(facts):
         steps.append(guard_step(facts))
     seconds = _START_SECONDS + (serving if is_drilled else times.start)
@@ -435,14 +437,16 @@ def _situation(facts: RecoverFacts, options: RecoverOptions) -> str:
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, options: RecoverOptions) -> list[str]:
     """Unless the other hosts are recovered by hand, the plan for all hosts says what happens to them."""
     notices, is_by_hand = [*facts.choice.notices, *facts.warnings], not options.is_stopped_first
-    if is_by_hand and replaces_served_data(facts):
+    if facts.etcd.start_command and facts.etcd.process:
+        notices.append("you must stop etcd first, because it was started by hand")
+    elif is_by_hand and replaces_served_data(facts):
         notices.append(
             f"the cluster of `{facts.cluster_name}` serves ({facts.why_healthy}); to replace its data, you have to "
             "type the name of this host's etcd member"
         )
     if is_by_hand and (objection := objection_to(facts)) is not None:  # a name that is given in advance overrules it
         notices.append(objection.what)
-    if facts.is_database_removed:
+    if facts.is_database_removed and not facts.etcd.start_command:
         notices.append(
             advice(
                 "backstay cannot keep the database that etcd has open, so a rollback will not bring it back. To keep every "

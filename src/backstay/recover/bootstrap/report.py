@@ -62,6 +62,8 @@ class RecoverReport:
     data_directory: str = ""
     why_incomplete: str = ""
     """If a member's log is a part of the source: why that may lack writes."""
+    start_command: str = ""
+    """For an etcd that is started by hand, and so does not run yet: the command that starts it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +81,7 @@ class RollbackReport:
     notes: tuple[str, ...] = ()
     answers: bool = False
     """Whether etcd, and the API server if there is one, were seen to answer afterwards."""
+    start_command: str = ""
 
 
 SAVE_NOW = "take a new snapshot now: backstay snapshot save FILE"
@@ -108,7 +111,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     work.progress.begin("looking at what was lost", None)
     prediction = steps.prediction(journal)
     last = API_SERVER if plan.component(API_SERVER) is not None else ETCD
-    ready = journal.ended(last)
+    ready = journal.ended("exchange" if plan.start_command else last)
     assert ready is not None
     proved, asked = journal.result("prove") or {}, journal.result(ETCD) or {}
     served = journal.result(API_SERVER) or {}
@@ -165,6 +168,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         source=plan.sources[0] if plan.sources else None,
         data_directory=str(plan.data_directory),
         why_incomplete=why_incomplete if plan.adopts_log else "",
+        start_command=plan.start_command,
     )
 
 

@@ -149,8 +149,11 @@ def _remove_leftovers(work: Work[RecoverPlan]) -> None:
     ]
     etcd = plan.component(ETCD)
     # If the host boots between the exchange and its line in the journal, systemd starts etcd on the restored data.
+    # A person may have started it too.
     may_be_used = (
-        etcd is not None and etcd.supervisor in (Supervisor.UNIT, Supervisor.K0S) and work.journal.has_begun("exchange")
+        etcd is not None
+        and etcd.supervisor in (Supervisor.UNIT, Supervisor.K0S, Supervisor.PERSON)
+        and work.journal.has_begun("exchange")
     )
     if work.journal.result("exchange") is None and not may_be_used:
         leftovers += [directory_exchange.rejected for directory_exchange in plan.exchanges]

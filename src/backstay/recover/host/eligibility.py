@@ -24,6 +24,7 @@ _RECOVERABLE = (
     InstallationKind.SYSTEMD,
     InstallationKind.CONTAINER,
     InstallationKind.STATEFULSET,
+    InstallationKind.MANUAL,
 )
 _OWN_WAYS = {
     InstallationKind.K3S: "k3s runs etcd inside its own process, and has its own command to reset it",
@@ -68,6 +69,18 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
             + " or ".join(fragment("--data-dir {}", str(installation.data_dir)) for installation in with_data),
         )
     return (with_data or own)[0]
+
+
+def refuse_manual_member(etcd: Installation) -> None:
+    """For work on several members: raise `LAYOUT_UNSUPPORTED` if `etcd` was started by hand. They must start in a fixed order."""
+    if etcd.kind is InstallationKind.MANUAL:
+        raise errors.LAYOUT_UNSUPPORTED.error(
+            "an etcd that was started by hand can be recovered only as a single member",
+            where=str(etcd.data_dir),
+            next_step=advice(
+                "give each member a systemd unit; or restore only the data, as `backstay restore --help` shows"
+            ),
+        )
 
 
 def distribution_name(discovery: EtcdHost) -> str:
@@ -276,6 +289,8 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
         "no etcd was found on this host",
         details=f"looked for it in {', '.join(discovery.looked_at)}",
         next_step=advice(
+            "if you start etcd or `backstay serve` by hand, start it as usual, even with an empty directory, and run the same "
+            "command again. Otherwise "
             "run the command on a control-plane host; to rebuild a lost host here, run `sudo backstay recover --from "
             "REPO --identity KEYFILE`, where REPO is the repository with the lost host's backups, and add --join if the cluster "
             "runs already; to restore only the data, use "

@@ -37,6 +37,7 @@ from backstay.host.discovery import (
     k0s_snap,
 )
 from backstay.host.discovery.static_pod import read_flags
+from backstay.host.manual import ManualHost
 from backstay.host.member.find import find_components
 from backstay.host.ownership import label_of
 from backstay.host.pod import PodHost
@@ -195,6 +196,8 @@ def stop_title(facts: HostFacts, aside: Path) -> str:
     names = ", ".join(component.name for component in facts.components)
     if Supervisor.STATIC_POD in supervisors:
         return f"stop {names} (manifests wait in {aside}), and wait until they are gone"
+    if Supervisor.PERSON in supervisors:
+        return "check that etcd does not run"
     if Supervisor.K0S in supervisors:
         return f"stop {facts.etcd.unit}, which runs etcd and the control plane"
     return f"stop {', '.join(map(str, facts.components))}"
@@ -206,6 +209,8 @@ def _urls(etcd: Installation, flag: str) -> list[str]:
 
 def files_of(host: Host, stopped: HostPlan | None) -> HostFiles:
     """The files of the host. If the plan `stopped` has moved manifests away, they appear at their usual places."""
+    if isinstance(host, ManualHost):
+        return host.files
     if stopped is None or stopped.manifests is None:
         return HostFiles(host.root)
     return FilesOfStoppedHost(host.root, stopped.manifests, stopped.aside)

@@ -128,9 +128,10 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
         raise errors.COMPANIONS_MISSING.error(
             "this host has no control plane, and the backup lacks the manifests and certificates to install one",
             next_step=advice(
+                "if you start etcd or `backstay serve` by hand, start it as usual, even with an empty directory. For Kubernetes, "
                 "copy /etc/kubernetes to this host from another backup, or from the disk of the old host if you can "
                 "still read that disk. Then run the same command again. To get only etcd's data, run `backstay restore REPO "
-                "--to FILE`"
+                "--to restored/`"
             ),
         )
     missing = _missing_addresses(host, etcd)

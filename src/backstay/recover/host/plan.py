@@ -95,6 +95,11 @@ class HostPlan:
         pods = (component for component in self.components if component.supervisor is Supervisor.STATIC_POD)
         return next((Path(pod.place).parent for pod in pods), None)
 
+    @property
+    def start_command(self) -> str:
+        """The command with which a person starts etcd afterwards; empty if the plan starts it."""
+        return next((part.place for part in self.components if part.supervisor is Supervisor.PERSON), "")
+
     def after_exchange(self, path: Path) -> Path:
         """Where `path` is after the exchange. If it was inside an old directory, it has moved with that directory."""
         for exchange in self.exchanges:

@@ -9,6 +9,7 @@ from backstay.formats.recovery_record import RecoveryRecord
 from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.reader import Reading
+from backstay.text.times import need_seconds
 from backstay.verdict.source_options import SourceOptions
 
 
@@ -34,6 +35,8 @@ class SourceRow:
     backup_time: str = ""
     added_log: str = ""
     """The data directory whose log was added to a backup."""
+    needs_seconds: bool = False
+    """Whether the minute of `backup_time` would select a later backup."""
 
 
 def with_loss(record: RecoveryRecord, chosen: SourceRow) -> RecoveryRecord:
@@ -61,7 +64,14 @@ def row_of(comparison: SourceComparison, candidate: Candidate, chosen: Reading |
         repository=base.options.text if is_backup else "",
         backup_time=iso_time(base.time) if is_backup else "",
         added_log=candidate.name if base is not candidate else "",
+        needs_seconds=is_backup and any(_hides(other, base) for other in comparison.reader.candidates),
     )
+
+
+def _hides(other: Candidate, backup: Candidate) -> bool:
+    if other.time is None or backup.time is None or other.options.text != backup.options.text:
+        return False
+    return other.time > backup.time and need_seconds((other.time, backup.time))
 
 
 def options_of(comparison: SourceComparison, candidate: Candidate) -> SourceOptions:

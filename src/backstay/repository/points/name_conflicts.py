@@ -1,7 +1,8 @@
 """Detects two running clusters whose backups have the same cluster name.
 
 A restore gives a cluster a new id, and the cluster never gets its old id back. So if an old id comes back in a later backup, two
-clusters are running. The id is in the sealed part of a manifest, so the check needs an identity (a private key).
+clusters are running, unless it comes back with a lower revision: an emptied etcd derives its first id from its flags again.
+The id is in the sealed part of a manifest, so the check needs an identity (a private key).
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
     The text is empty if one cluster made all points, or if no identity can open the points.
     """
     sources: dict[str, Mapping[str, str]] = {}
+    revisions: dict[str, int] = {}
     last = ""
     for number, point in enumerate(points, start=1):
         if number <= len(points) - _FEWEST and points[-1].time - point.time > _RECENT:
@@ -45,7 +47,10 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
         cluster = source.get("cluster", "")
         if not cluster:
             continue
-        if cluster in sources and cluster != last:
+        revision = facts_of(repository, point).revision
+        was_emptied = revision == 1 or revision < revisions.get(cluster, 0)
+        revisions[cluster] = revision
+        if cluster in sources and cluster != last and not was_emptied:
             return " and ".join(
                 f"{cluster_id} at {sources[cluster_id].get('endpoint', '?')}" for cluster_id in (cluster, last)
             )

@@ -12,8 +12,10 @@ from backstay.backups.agent.record_spool import send_entries
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 from backstay.config.model import Cluster
+from backstay.errors.suggest import OWN, Command, suggest
 from backstay.host import Host
 from backstay.host.discovery import discover
+from backstay.recover.host.facts import files_of
 from backstay.repository.record.entries import Entry
 from backstay.resolve.clusters import reach
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
@@ -46,6 +48,17 @@ def back_up_recovered(sources: Sources, host: Host, reporter: Reporter, data_dir
     """Save this host's etcd to each repository that backstay.toml has for it. Raises nothing: the cluster is recovered anyway."""
     result = outcome(partial(_back_up, sources, host, reporter, data_dir))
     return RecoveryBackup(problems=(str(result),)) if isinstance(result, errors.BackstayError) else result
+
+
+def backup_commands(sources: Sources, host: Host) -> list[Command]:
+    """The commands that make these backups later, for an etcd that does not run yet."""
+    configured = outcome(partial(_configured, sources, host, None))
+    if isinstance(configured, errors.BackstayError):
+        return []
+    access, clusters = configured
+    if access.configuration is not None and len(access.configuration.clusters) == len(clusters) == 1:
+        return [suggest(OWN, "backstay run --now")]
+    return [suggest(OWN, "backstay run --now --cluster {}", cluster.name) for cluster in clusters]
 
 
 def record_recovery(sources: Sources, host: Host, entry: Entry, data_dir: Path | None = None) -> None:
@@ -82,7 +95,7 @@ def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Ac
     if located is None:
         return access, ()
     _, configuration = located
-    etcd = discover(host.root, data_dir=data_dir).chosen
+    etcd = discover(host.root, files=files_of(host, None), data_dir=data_dir).chosen
     urls = (*etcd.client_urls, etcd.lasting_url) if etcd is not None else ()
     is_only = len(configuration.clusters) == 1
     clusters = possible_clusters(configuration, urls, host, access) if is_only else clusters_at(configuration, urls)

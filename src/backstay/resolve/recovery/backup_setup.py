@@ -20,6 +20,8 @@ from backstay.crypto.signatures import SigningKey, read_signing_keys
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.host import Host
+from backstay.host.manual import ManualHost
+from backstay.resolve.key_files import is_lasting
 from backstay.resolve.recovery.configured_backups import host_configuration
 from backstay.resolve.repositories import Access
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
@@ -43,7 +45,8 @@ def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
     reminders: list[str] = []
     for cluster in clusters:
         reminders += filter(None, [mount_first(cluster)])
-        reminders += (f"to make backups again, run `{command}`" for command in setup_commands(cluster, own))
+        commands = setup_commands(cluster, own, as_service=not isinstance(host, ManualHost))
+        reminders += (f"to make backups again, run `{command}`" for command in commands)
     return reminders
 
 
@@ -57,8 +60,8 @@ def has_all_keys(cluster: Cluster, access: Access) -> bool:
     return _count_keys(access) >= len(_repositories(cluster))
 
 
-def setup_commands(cluster: Cluster, access: Access) -> list[Command]:
-    """`admit` for each repository, `init` for each that was lost with the old machine, then `deploy systemd`.
+def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True) -> list[Command]:
+    """`admit` for each repository, `init` for each that was lost with the old machine, then `deploy systemd` `as_service`.
 
     The kits are looked for beside the identities of `access`. `init` refuses a location that is not empty.
     """
@@ -66,14 +69,17 @@ def setup_commands(cluster: Cluster, access: Access) -> list[Command]:
     variables = sorted(name for scheme in schemes for name in storage_variables(scheme, access.environment))
     sudo = fragment("sudo --preserve-env={} ", ",".join(variables)) if variables else fragment("sudo ")
     names, lost = [entry.name for entry in _repositories(cluster)], _lost_repositories(cluster)
-    given = [path for path in map(Path, access.identity_files) if path.is_file()]
+    given = [Path(name).expanduser() for name in access.identity_files if is_lasting(name)]
     kept = [name for name in names if name not in lost]
     commands = [suggest(OWN, "backstay admit {} --root-key {}", name, _kit(name, names, given)) for name in kept]
+    keys = SYSTEM_CONFIGURATION.parent if as_service else Path()
     for name in lost:
         has_model = bool(commands)  # `init` takes over the keys of a repository that this host writes to
-        identity = options("--new-identity", [] if has_model else [SYSTEM_CONFIGURATION.with_name("operator.key")])
-        kit = SYSTEM_CONFIGURATION.with_name(f"recovery-{name}.txt")
+        identity = options("--new-identity", [] if has_model else [keys / "operator.key"])
+        kit = keys / f"recovery-{name}.txt"
         commands.append(suggest(OWN, "backstay init {} --recovery-kit {}{}", name, kit, identity))
+    if not as_service:
+        return commands
     commands.append(suggest(OWN, "backstay deploy systemd {} --start", cluster.name))
     return [fragment("{}{}", sudo, command) for command in commands]
 

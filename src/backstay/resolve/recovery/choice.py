@@ -379,7 +379,9 @@ class SourceChooser(Closing):
         """The files that this new host gets. A recovery may take over the directory above them."""
         if companions is None:
             return None
-        scratch = self._new_directory(_existing(self._host.path("/var/lib")))
+        # Without files, `stage` only explains that, which needs no root.
+        beside = _existing(self._host.path("/var/lib")) if companions else self._request.sources.access.scratch()
+        scratch = self._new_directory(beside)
         return new_host.stage(companions, scratch, self._host, LocalDisk(), self._clock.now())
 
     def _new_directory(self, beside: Path) -> Path:

@@ -31,7 +31,9 @@ class ConfiguredBackups:
     cluster: Cluster | None = None
 
 
-def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str], host: Host) -> ConfiguredBackups:
+def find_configured_backups(
+    urls: Iterable[str], environment: Mapping[str, str], host: Host, *, config: str = ""
+) -> ConfiguredBackups:
     """The backups of the cluster with one of `urls`, or of the only cluster if `urls` is empty.
 
     If `urls` is empty and the configuration has no clusters, the result has all repositories of the configuration.
@@ -39,7 +41,7 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
     without a repository are left out.
     """
     try:
-        found = host_configuration("", environment, host)
+        found = host_configuration(config, environment, host)
     except (errors.BackstayError, OSError):
         found = None  # a mistake in backstay.toml must not stop `doctor`
     if found is None:

@@ -8,6 +8,7 @@ from datetime import datetime
 from functools import partial
 from operator import methodcaller
 from pathlib import Path
+from time import monotonic
 from typing import TypeVar
 
 from backstay import errors
@@ -18,23 +19,27 @@ from backstay.doctor.probes.machine import started_by_hand, unmanaged_etcd
 from backstay.doctor.vitals.history import read_history
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import advice
+from backstay.errors.suggest import NO_COMMAND, advice
+from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.holds import Suspicion, warnings_among
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
-from backstay.host import Host
+from backstay.host import Host, LocalHost
 from backstay.host.discovery import EtcdHost, Installation, discover
+from backstay.host.probe import PROGRAM_SECONDS, Probe
 from backstay.policy.key_loss import MAX_KEY_LOSS
-from backstay.resolve.clusters import reach
+from backstay.recover.host.facts import files_of
+from backstay.resolve.clusters import Reached, reach
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.manual_etcd import configured_clusters, host_for
 from backstay.resolve.recovery.configured_backups import (
     ConfiguredBackups,
     find_configured_backups,
     silent_repositories,
 )
-from backstay.resolve.recovery.login import with_configured_login
+from backstay.resolve.recovery.login import configured_connection, with_configured_login
 from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
 from backstay.resolve.repositories import Access
 from backstay.runtime.workers import ThreadedWorkers
@@ -42,6 +47,20 @@ from backstay.telemetry import SilentReporter
 
 _BREAKS_SECONDS = 6.0
 T = TypeVar("T")
+
+
+def host_to_examine(connection: ConnectionSettings, environment: Mapping[str, str]) -> LocalHost:
+    """As `host_for`, but within a deadline: the checks report a file system that hangs."""
+    access = Access.from_arguments((), environment)
+    find = partial(host_for, access, endpoints=connection.endpoints or ())
+    try:
+        host = Probe("etcd's process", find, monotonic() + PROGRAM_SECONDS, NO_COMMAND).result_or_error()
+    except errors.InstallationUnclear as problem:
+        if configured_clusters(access) and not connection.names_etcd:
+            problem.next_step = "choose one with --endpoints URL"
+            raise
+        return LocalHost(access.root)
+    return LocalHost(access.root) if isinstance(host, Unknown) or connection.discovery_srv else host
 
 
 def search_for(
@@ -64,7 +83,7 @@ def search_for(
         )
     if snapshot is not None:
         return Search(snapshot=_existing(snapshot))
-    discovery = discover(host.root, data_dir=data_dir, endpoints=connection.endpoints or ())
+    discovery = discover(host.root, files=files_of(host, None), data_dir=data_dir, endpoints=connection.endpoints or ())
     if data_dir is not None and not (discovery.is_selected and (selects or discovery.selector)):
         if selects:
             raise errors.INSTALLATION_UNCLEAR.error(f"`{data_dir}` is not a data directory of an etcd on this host")
@@ -77,7 +96,7 @@ def search_for(
     options: ConnectionOptions | None = None
     notes: tuple[str, ...] = discovery.reasons
     try:
-        reached = reach(connection, root=host.root, data_dir=data_dir)
+        reached = _reach(connection, discovery, host, environment)
         options, notes = reached.options, reached.reasons
     except errors.Usage:
         raise
@@ -122,6 +141,15 @@ def search_for(
         counts_since=partial(_counts_since, cluster, access, host),
         read_troubles=partial(_read_troubles, places, last_backups, access, host),
     )
+
+
+def _reach(connection: ConnectionSettings, discovery: EtcdHost, host: Host, environment: Mapping[str, str]) -> Reached:
+    """As `reach`. On a host without an etcd, the only cluster of backstay.toml comes before etcd's default address."""
+    if discovery.chosen is None and discovery.server is None and not discovery.findings:
+        clusters = configured_clusters(Access.from_arguments((), environment))
+        if len(clusters) == 1:
+            connection = configured_connection(clusters[0], connection, environment)
+    return reach(connection, root=host.root, discovery=discovery)
 
 
 def _examined(

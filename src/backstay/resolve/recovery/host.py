@@ -13,11 +13,12 @@ from backstay import errors
 from backstay.backups.companions.host_keys import HostKeys, read_host_keys
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
-from backstay.errors.suggest import advice
+from backstay.errors.suggest import Command, advice, arguments, fragment
 from backstay.etcd.health import serves_reads
 from backstay.host.api_server_readiness import is_working, readiness
 from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.host.discovery.k0s_snap import find_controller, is_of_k0s
+from backstay.host.manual import ManualHost
 from backstay.recover import (
     HostFacts,
     JoinFacts,
@@ -51,6 +52,7 @@ from backstay.recover.standby import later_than
 from backstay.repository.points.companions import CompanionFile
 from backstay.resolve.clusters import given_credentials
 from backstay.resolve.recovery.choice import SourceChooser, SourceRequest
+from backstay.resolve.recovery.configured_backups import find_configured_backups
 from backstay.resolve.recovery.login import with_configured_login
 from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
 from backstay.resolve.sources import Sources
@@ -280,12 +282,40 @@ class RecoveryHost:
             return ()
         return refuse_new_authorities(facts.choice, controller, files)
 
+    def _about_deleted_keys(self) -> str:
+        """The first advice for a healthy store that was started by hand. Whoever wants to recover it probably misses some keys."""
+        host = self.tools.host
+        if not isinstance(host, ManualHost):
+            return ""
+        access = self.sources.access
+        places = find_configured_backups(host.etcd.client_urls, access.environment, host, config=access.config)
+        if not places.repositories:
+            return ""
+        login = self.tools.credentials.with_defaults(host.etcd.credentials)
+        flags = {
+            "--endpoints": host.etcd.endpoint,
+            "--cacert": login.cacert,
+            "--cert": login.cert,
+            "--key": login.key,
+            "--user": login.user or (places.cluster.user if places.cluster else ""),
+            "--encryption-config": str(host.etcd.store_keys or ""),
+        }
+        return advice(
+            "to bring deleted keys back from the last backup, run `backstay restore-keys {} --prefix {} {}`, which lists them "
+            "and asks. If a key was deleted before that backup, add --at before-delete:KEY. Or, ",
+            places.repositories[0],
+            "",
+            arguments(fragment("{} {}", Command(flag), value) for flag, value in flags.items() if value),
+        )
+
     @contextmanager
     def _naming_other_cluster(self) -> Iterator[None]:
         """This host may serve the wanted data already. That is no healthy cluster while other members serve without it."""
         try:
             yield
         except errors.ClusterHealthy as problem:
+            if first := self._about_deleted_keys():
+                problem.next_step = advice("{}{}", first, problem.next_step)
             state = None if self.tools.has_driver else self.observe()
             if (
                 state is not None

@@ -42,6 +42,7 @@ from backstay.policy.effect import burst_warning, describe_kept, describe_schedu
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
 from backstay.runtime import machine, native
@@ -225,7 +226,12 @@ def command(
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
         for receiver in receivers:
             send_test(read_receiver(receiver), cluster or _CLUSTER, access, call.reporting)
-    if settings.user:
+    needs_no_root = not call.dry_run and remember_start(reached.options, environment) and os.geteuid() != 0
+    if settings.user and needs_no_root:
+        call.reporting.note(
+            f"{file} does not contain the password of {settings.user}. Keep it in the variable BACKSTAY_PASSWORD"
+        )
+    elif settings.user:
         call.reporting.note(
             f"{file} does not contain the password of {settings.user}. Put it in the variable BACKSTAY_PASSWORD for the next "
             "command (`sudo` keeps it with --preserve-env=BACKSTAY_PASSWORD); `deploy systemd` saves it for all later backups"
@@ -246,7 +252,7 @@ def command(
             chosen,
             repositories,
             kept,
-            next_commands(file, cluster or _CLUSTER),
+            next_commands(file, cluster or _CLUSTER, needs_no_root=needs_no_root),
             dry_run=call.dry_run,
             now=call.now(),
             undeletable=undeletable,
@@ -423,9 +429,11 @@ def as_text(
     return f"{pairs(rows)}\n\nThese keys must leave this host:\n{bullets(away)}\n\nNext:\n{commands}"
 
 
-def next_commands(file: Path, cluster: str) -> tuple[Command, ...]:
-    """The command that makes all backups from now on: by systemd, or by itself on a host without systemd."""
+def next_commands(file: Path, cluster: str, *, needs_no_root: bool = False) -> tuple[Command, ...]:
+    """The command that makes all backups from now on: by systemd, or by itself without systemd or root."""
     config = options("--config", [] if file in (Path(NAME), machine.system_configuration()) else [file])
+    if needs_no_root:
+        return (suggest(OWN, "backstay run{}", config, note="keep it running; --now makes just one backup"),)
     if systemd.running_systemd() is None:
         note = "no systemd here: keep it running"
         if os.geteuid() == 0:  # then the state directory belongs to root

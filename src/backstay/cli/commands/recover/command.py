@@ -36,16 +36,18 @@ from backstay.cli.output.result import show_text
 from backstay.durable import LocalDisk
 from backstay.durable.pacing import full_speed
 from backstay.durable.room import using_reserve
-from backstay.errors.known_values import selecting
+from backstay.errors.known_values import owning_etcd, selecting
 from backstay.errors.suggest import advice
 from backstay.host import LocalHost
 from backstay.host.discovery import EtcdHost
+from backstay.host.manual import ManualHost
 from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, look
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
+from backstay.recover.host.eligibility import refuse_manual_member
 from backstay.recover.host.new_host import is_new
 from backstay.recover.lock import refuse_other_administrator
-from backstay.resolve.clusters import host_root
+from backstay.resolve.manual_etcd import host_for
 from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.sources import Sources
@@ -212,6 +214,9 @@ def command(
     --join command for the others. --join also repairs one broken or emptied member of a running cluster. The old data is kept.
     After an interruption, --resume finishes the recovery and --rollback undoes it.
 
+    If you have started `backstay serve` or a single etcd by hand, the command needs no root. It prepares the data directory while
+    that etcd is stopped, and prints the command that starts it.
+
     If the cluster runs and only some objects are gone, use `backstay kube restore`: it keeps all later changes.
     """
     call.dry_run = call.dry_run or plan_only
@@ -219,20 +224,27 @@ def command(
         from backstay.cli.commands.recover.hosts import recover_hosts
 
         return recover_hosts(call, statefulset or host_names or "", {**options, "sources": sources})
-    return _recover_this_host(call, parse_request(sources=sources, **options))
+    request = parse_request(sources=sources, **options)
+    host = host_for(sources.access, data_dir=request.data_dir, cluster=sources.cluster, saves=not call.dry_run)
+    with owning_etcd(isinstance(host, ManualHost)):
+        return _recover_this_host(call, host, request)
 
 
-def _recover_this_host(call: Call, request: RecoverRequest) -> int | None:
-    host, mode = LocalHost(host_root(call.environment)), request.mode
+def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> int | None:
+    mode = request.mode
+    data_dir = host.etcd.data_dir if isinstance(host, ManualHost) else request.data_dir
     if not call.dry_run and not isinstance(mode, Look):
         refuse_other_administrator(host)
         invocation.current().log.keep(host.path(SYSTEM_STATE), "recover")
     progress = call.reporting.watch()
     tools = RecoveryTools(
-        host, LocalDisk(), call.clock, progress, skip_preflight=request.skip_preflight, data_dir=request.data_dir
+        host, LocalDisk(), call.clock, progress, skip_preflight=request.skip_preflight, data_dir=data_dir
     )
     here = RecoveryHost.open(tools, request.source.sources, call.reporting)
     found = here.discover()
+    selector = found.selector if found.is_selected else ""
+    if isinstance(host, ManualHost) and (request.data_dir or request.source.sources.cluster):
+        selector = str(data_dir)
     conversation = Conversation(call, here, request.cluster_name)
     is_repeated = isinstance(mode, NewData) and not (call.yes or call.dry_run) and sys.stdin.isatty()
     if (isinstance(mode, Resume) or is_repeated) and conversation.watch():
@@ -243,7 +255,7 @@ def _recover_this_host(call: Call, request: RecoverRequest) -> int | None:
             ending.enter_context(full_speed())
             if call.yes:  # the sources are fetched before the plan is shown
                 ending.enter_context(using_reserve())
-        ending.enter_context(selecting(found.selector if found.is_selected else ""))
+        ending.enter_context(selecting(selector))
         match mode:
             case NewData():
                 return _replace_data(conversation, mode, replace(request.source, sources=here.sources), found)
@@ -271,6 +283,8 @@ def _replace_data(conversation: Conversation, mode: NewData, source: SourceReque
     is_open = not (join or source.text or source.sources.at or mode.bootstrap.seen) and here.recovery.stopped() is None
     if is_open and (url := here.url_to_join(prints_steps=distribution is not None)) is not None:
         join = JoinOptions(url=url, gone=mode.bootstrap.gone)
+    if join and found.chosen is not None:
+        refuse_manual_member(found.chosen)
     if distribution is None or (
         mode.distribution is None and carries_out(call, here, distribution, applies=mode.applies, is_join=bool(join))
     ):

@@ -47,6 +47,7 @@ from backstay.recover.bootstrap import new_data
 from backstay.recover.bootstrap.facts import RecoverFacts
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import SAVE_NOW
+from backstay.recover.host.eligibility import refuse_manual_member
 from backstay.recover.host.encryption_keys import KeyPlan, unreadable_error, unreadable_problem
 from backstay.recover.rollback import may_serve_alone
 from backstay.recover.sources.choice import SourceChoice
@@ -56,7 +57,7 @@ from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
 from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Entry, Kind
-from backstay.resolve.recovery.backup import back_up_recovered, record_recovery
+from backstay.resolve.recovery.backup import back_up_recovered, backup_commands, record_recovery
 from backstay.resolve.recovery.backup_setup import setup_reminders
 from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.recovery.host import RecoveryHost
@@ -112,6 +113,7 @@ class Conversation:
             text = partial(texts.plan_text, plan, in_full=wants_details(self.call))
             if not show_plan(self.call, self.progress, plan, text, has_heading=True):
                 return ExitStatus.OK
+            self.recovery.require_stopped_by_hand(plan)
             with self._building(plan, facts.choice) as build:
                 typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
                 refuse_unasked(facts, typed, options.gone)
@@ -182,6 +184,8 @@ class Conversation:
         plan = {**asdict(loss), "notices": keys.notices, "unreadable": keys.unreadable}
         if not show_plan(self.call, self.progress, plan, lambda: pairs(rows)):
             return ExitStatus.OK
+        if finished is not None:
+            self.recovery.require_stopped_by_hand(finished.plan)
         confirm_unreadable(self.call, keys.unreadable, skip=self.here.tools.skip_preflight)
         typed = confirm_rollback(self.call, [loss], self.cluster_name)
 
@@ -214,6 +218,7 @@ class Conversation:
         """
         began = later_than(answers.seen, self.recovery.moment())
         facts, host = self.here.facts(), self.here.tools.host
+        refuse_manual_member(facts.etcd)
         leave_plan = plan_leave(facts, leaving, self.call.clock, self.recovery.expected()) if leaving else None
         if leave_plan is not None and not leave_plan.is_here:
             if show_plan(self.call, self.progress, leave_plan, lambda: texts.leave_plan_text(leave_plan)):
@@ -252,7 +257,10 @@ class Conversation:
                     self._record(began, failure.kind.code)
                 raise
             self.progress.finish()
-            if isinstance(report, RecoverReport | JoinReport):
+            if isinstance(report, RecoverReport) and report.start_command:
+                report = self._with_later_backup(report)
+                self._record(began, OK, report.seconds_to_ready)
+            elif isinstance(report, RecoverReport | JoinReport):
                 report, verdict = self._back_up(report), self.here.next_verdict()
                 problem = "" if isinstance(verdict, Healthy) else describe(verdict)
                 report = replace(report, problem=problem)
@@ -266,6 +274,14 @@ class Conversation:
         milliseconds = None if seconds is None else round(seconds * 1000)
         entry = Entry(kind=Kind.RECOVERY, time=began, result=result, milliseconds=milliseconds)
         record_recovery(self.here.sources, self.here.tools.host, entry, self.recovery.data_directory())
+
+    def _with_later_backup(self, report: RecoverReport) -> RecoverReport:
+        """An etcd that a person starts does not run yet, so that person has to back it up too."""
+        commands = backup_commands(self.here.sources, self.here.tools.host)
+        later = [f"when etcd runs, back it up: `{command}`" for command in commands]
+        setup = setup_reminders(self.here.sources.access, self.here.tools.host, is_new=False)
+        reminders = (reminder for reminder in report.reminders if reminder != SAVE_NOW or not later)
+        return replace(report, reminders=(*reminders, *setup, *later))
 
     def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
         if report.next_hosts:

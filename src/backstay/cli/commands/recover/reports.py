@@ -88,9 +88,10 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
     is_whole = is_k0s or set(names) == {ETCD, API_SERVER, *CONTROLLERS}
     what = "etcd and the control plane" if is_whole else ", ".join(names)
     kept = ", ".join(str(exchange.kept) for exchange in plan.exchanges)
+    restart = f"{what}, for about {counted(max(1, round(plan.seconds)), 'second')}"
     return [
         *unreadable_rows(plan.unreadable),
-        ("Restarts", f"{what}, for about {counted(max(1, round(plan.seconds)), 'second')}"),
+        ("Restarts", "nothing; you start etcd afterwards" if plan.start_command else restart),
         (
             "Old data",
             f"kept as {kept}" if plan.has_database else "no database is left; any other files are moved aside",
@@ -112,7 +113,9 @@ def source_title(row: SourceRow, own: str = "") -> str:
     """A source as people say it. `own` is the data directory of this host's member."""
     if not row.repository:
         return row.name
-    backup = f"the backup of {moment(datetime.fromisoformat(row.backup_time))} ({row.repository})"
+    backup = (
+        f"the backup of {moment(datetime.fromisoformat(row.backup_time), seconds=row.needs_seconds)} ({row.repository})"
+    )
     if not row.added_log:
         return backup
     log = "etcd's log" if row.added_log == own else f"the log of {row.added_log}"
@@ -228,6 +231,7 @@ def report_text(report: RecoverReport, *, in_full: bool) -> str:
         *lost_keys(report),
         *notes(report.notes),
         f"{pairs(rows)}\n{lost_text(report, in_full=in_full)}",
+        *_start_by_hand(report.start_command),
         *reminders(report.reminders),
     ]
     if report.next_hosts:
@@ -368,7 +372,11 @@ def rollback_text(report: RollbackReport) -> str:
     else:
         rows.append(("Starting", f"{started}; `{suggest(OWN, 'sudo backstay doctor')}` shows whether they work"))
     rows.append(("Journal", report.journal))
-    return "\n\n".join([*notes(report.notes), pairs(rows)])
+    return "\n\n".join([*notes(report.notes), pairs(rows), *_start_by_hand(report.start_command)])
+
+
+def _start_by_hand(command: str) -> list[str]:
+    return [f"The data is in place. Start etcd as before:\n  {command}"] if command else []
 
 
 def _steps(steps: Iterable[PlannedStep]) -> str:

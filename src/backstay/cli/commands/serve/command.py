@@ -25,12 +25,14 @@ from backstay.cli.commands.serve.from_backup import ServedBackup
 from backstay.cli.options.packed_snapshots import adopt_log_option
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import Format, dry_run_option, output_options
+from backstay.errors.suggest import advice
 from backstay.resolve.repositories import Access
 from backstay.runtime import native
 from backstay.server.settings import Notice, Resolved, ServerSettings, gather, resolve
 from backstay.telemetry.log import FIELDS, fields
 
 _LARGEST_FILE = 4 << 20
+_DAMAGE = (errors.FORMAT_INVALID, errors.LOG_INVALID, errors.DIRECTORY_INCONSISTENT)
 
 _log = logging.getLogger(__name__)
 
@@ -160,7 +162,14 @@ def command(
             backup.check()
         show_plan(resolved, source, output)
     else:
-        _serve(resolved, backup, encryption)
+        try:
+            _serve(resolved, backup, encryption)
+        except errors.BackstayError as problem:
+            if backup is None and problem.kind in _DAMAGE:
+                problem.next_step = advice(
+                    "if this store has backups, run `backstay recover`. Otherwise, {}", problem.next_step
+                )
+            raise
 
 
 def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEncryption | None) -> None:

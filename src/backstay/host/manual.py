@@ -1,0 +1,149 @@
+"""The etcds of this host that somebody has started by hand, such as `backstay serve` in a terminal.
+
+Only the process has the settings of such an etcd, and the process is gone when a recovery needs them. So each backup saves its
+command line: a `ManualStart` as JSON, in one file for each data directory.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import logging
+import os
+import pwd
+import re
+import shutil
+from collections.abc import Iterator, Sequence
+from pathlib import Path, PurePath, PurePosixPath
+from typing import NamedTuple
+
+from backstay.durable import LocalDisk, durable_file, make_directories
+from backstay.durable.state_directory import StateDirectory
+from backstay.errors import BackstayError
+from backstay.host.discovery import Installation
+from backstay.host.discovery.identity import with_own_addresses
+from backstay.host.discovery.manual_start import FilesOfManualHost, ManualStart
+from backstay.host.interface import Host, Process
+from backstay.host.local import LocalHost
+from backstay.runtime.machine import SYSTEM_STATE
+from backstay.runtime.small_files import read_small
+
+_log = logging.getLogger(__name__)
+
+_MOST_SAVED = 32
+_SETTING = re.compile(r"ETCD_(?!\w*(PASSWORD|SECRET))[A-Z0-9_]+")
+"""The variables that are saved and printed. etcd takes no secret from a variable, but scripts around it do."""
+
+
+class ManualEtcd(NamedTuple):
+    """An etcd, and how it was started."""
+
+    etcd: Installation
+    start: ManualStart
+
+    @property
+    def data_directory(self) -> Path:
+        """Its data directory, with links resolved."""
+        assert self.etcd.data_dir is not None
+        return self.etcd.data_dir.resolve()
+
+
+class ManualHost(LocalHost):
+    """The host of one etcd that was started by hand. Its journals are in the user's `state` directory, and so need no root.
+
+    `neighbours` are the data directories of the other etcds that are known here.
+    """
+
+    def __init__(self, root: Path, etcd: Installation, state: Path, neighbours: frozenset[Path]) -> None:
+        super().__init__(root)
+        self.etcd = etcd
+        self.files = FilesOfManualHost(root, etcd, neighbours)
+        self._state = state
+
+    def path(self, absolute: str | PurePath) -> Path:
+        path = PurePosixPath(absolute)
+        if path.is_relative_to(SYSTEM_STATE):
+            return self._state / path.relative_to(SYSTEM_STATE)
+        return super().path(absolute)
+
+
+def running_etcds(host: Host) -> list[ManualEtcd]:
+    """The etcds that run outside of containers. The caller knows which of them belong to a unit."""
+    found = list(_read_processes(host))
+    etcds = with_own_addresses([one.etcd for one in found])
+    return [one._replace(etcd=etcd) for one, etcd in zip(found, etcds, strict=True)]
+
+
+def saved_etcds(state: Path) -> Iterator[ManualEtcd]:
+    """The etcds of `save_start`, the one that was seen last first."""
+    for path in _saved_files(state):
+        try:
+            fields = json.loads(read_small(path))
+            start = ManualStart(**{name: fields[name] for name in ManualStart._fields})
+            yield ManualEtcd(start.describe(), start)
+        except (OSError, ValueError, LookupError, TypeError, AttributeError) as problem:
+            _log.info("%s cannot be used: %r", path, problem)
+
+
+def save_start(found: ManualEtcd, state: Path) -> None:
+    """Save how a running etcd was started. Raises nothing, because a backup must not fail for it."""
+    directory = StateDirectory(state).manual_starts
+    path = directory / f"{hashlib.sha256(bytes(found.data_directory)).hexdigest()[:16]}.json"
+    content = json.dumps(found.start._asdict()).encode()
+    try:
+        if _saved_files(state)[:1] == [path] and path.read_bytes() == content:
+            return
+        make_directories(LocalDisk(), directory, 0o700)
+        with durable_file(LocalDisk(), path, replaces=True) as file:
+            file.write([content])
+        for old in _saved_files(state)[_MOST_SAVED:]:
+            old.unlink()
+    except (OSError, BackstayError) as problem:
+        _log.info("cannot save the command line of etcd in %s: %s", path, problem)
+
+
+def _saved_files(state: Path) -> list[Path]:
+    try:
+        return sorted(StateDirectory(state).manual_starts.glob("*.json"), key=os.path.getmtime, reverse=True)
+    except OSError:
+        return []
+
+
+def _read_processes(host: Host) -> Iterator[ManualEtcd]:
+    for process in host.processes():
+        if process.name != "etcd" or not process.runs("etcd"):
+            continue
+        root = host.path(f"/proc/{process.pid}/root")
+        try:
+            if not os.path.lexists(root) or root.samefile(host.root):
+                start = _start_of(process, host)
+                yield ManualEtcd(start.describe(process.pid), start)
+        except (OSError, ValueError) as problem:
+            _log.info("the settings of process %d cannot be read: %s", process.pid, problem)
+
+
+def _start_of(process: Process, host: Host) -> ManualStart:
+    log = host.path(f"/proc/{process.pid}/fd/2")
+    directory = process.working_directory.removesuffix(" (deleted)") or process.variables.get("PWD", "/")
+    return ManualStart(
+        arguments=_as_typed(process.arguments, process.variables.get("PATH", "")),
+        variables={name: value for name, value in process.variables.items() if _SETTING.fullmatch(name)},
+        working_directory=directory,
+        user="" if process.uid == os.geteuid() else _user_name(process.uid),
+        output=str(log.resolve()) if log.is_file() else "",
+    )
+
+
+def _as_typed(arguments: Sequence[str], search_path: str) -> tuple[str, ...]:
+    """The command line without the interpreter, which the kernel puts before the script `backstay`."""
+    script = shutil.which("backstay", path=search_path)
+    if script is not None and script in arguments[1:2]:
+        return ("backstay", *arguments[2:])
+    return tuple(arguments)
+
+
+def _user_name(uid: int) -> str:
+    try:
+        return pwd.getpwuid(uid).pw_name
+    except KeyError:
+        return str(uid)

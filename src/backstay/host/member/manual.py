@@ -1,0 +1,53 @@
+"""A member that a person stops and starts. backstay never ends its process, because it could not start it again."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.errors.suggest import ROUTINE, Sentence, advice, arguments, suggest
+from backstay.errors.unknown import Maybe
+from backstay.host import Process
+from backstay.host.member.interface import Obstacle
+from backstay.host.member.unmanaged import UnmanagedMember
+from backstay.runtime.wait import wait_until
+
+_ENDING_SECONDS = 6.0
+"""After SIGTERM, a store closes its ports, and gives running calls five seconds."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ManualMember(UnmanagedMember):
+    """`stop` only checks that a person has stopped it."""
+
+    def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
+        return ()
+
+    def stop(self) -> None:
+        wait_until(lambda: not self._may_be_ending(), self.clock, timeout=_ENDING_SECONDS)
+        if pids := [process.pid for process in self.processes()]:
+            raise errors.DIRECTORY_IN_USE.error(
+                "etcd still runs, so its data was not replaced",
+                where=self.data_directories[-1],
+                why="it was started by hand, and backstay ends no process that it could not start again",
+                next_step=stop_advice(pids, has_lost_files=self.removed_file() is not None),
+            )
+
+    def _may_be_ending(self) -> bool:
+        pids = {process.pid for process in self.processes()}
+        return bool(pids) and pids.isdisjoint(listener.pid for listener in self.host.listeners())
+
+    def _supervises(self, process: Process) -> Maybe[bool]:
+        return False
+
+
+def stop_advice(pids: list[int], *, has_lost_files: bool) -> Sentence:
+    """How a person stops an etcd. If its files were deleted, the process has the only copy of the newest writes."""
+    stop = advice("stop etcd with Ctrl-C in its terminal, or with `{}`", suggest(ROUTINE, "kill {}", arguments(pids)))
+    if not has_lost_files:
+        return stop
+    return advice(
+        "etcd's files are deleted, so first save what it still has: `backstay run --now` (without backstay.toml: `backstay "
+        "snapshot save`). Only then {}",
+        stop,
+    )

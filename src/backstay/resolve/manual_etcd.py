@@ -1,0 +1,153 @@
+"""Decides whether a command means an etcd that was started by hand, and saves the command line of one that is backed up."""
+
+from __future__ import annotations
+
+import logging
+import os
+import socket
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.config.model import Cluster
+from backstay.errors.suggest import fragment
+from backstay.etcd.connection_options import ConnectionOptions, Credentials, share_an_endpoint
+from backstay.host import Host, LocalHost
+from backstay.host.accounts import ids_of
+from backstay.host.discovery import EtcdHost, Installation, discover
+from backstay.host.discovery.systemd import SETTINGS_FILES
+from backstay.host.discovery.urls import EVERYWHERE, host_of, port_of, urls_of
+from backstay.host.manual import ManualEtcd, ManualHost, running_etcds, save_start, saved_etcds
+from backstay.https.loopback import is_loopback
+from backstay.resolve.host_root import host_root
+from backstay.resolve.repositories import Access
+from backstay.runtime import machine
+
+_log = logging.getLogger(__name__)
+
+
+def remember_start(options: ConnectionOptions, environment: Mapping[str, str]) -> bool:
+    """Save the command line of the etcd at `options` if it was started by hand on this host, and return whether it was."""
+    host = LocalHost(host_root(environment))
+    urls = [str(endpoint) for endpoint in options.endpoints]
+    for found in _running(host):
+        if _listens_at(found.etcd, urls, host) and found.data_directory not in _installed(discover(host.root), host):
+            save_start(found, machine.state_directory(environment))
+            return True
+    return False
+
+
+def host_for(
+    access: Access,
+    *,
+    data_dir: Path | None = None,
+    cluster: str = "",
+    endpoints: Sequence[str] = (),
+    saves: bool = False,
+) -> LocalHost:
+    """The host for `doctor` and `recover`: a `ManualHost` if they mean a single member that was started by hand.
+
+    That is the one with `data_dir`, else the one at `endpoints` or at those of backstay.toml, else the only one. A caller that
+    will ask a person to stop it `saves` its command line. Raises `INSTALLATION_UNCLEAR` if several fit.
+    """
+    host = LocalHost(access.root)
+    state = machine.state_directory(access.environment)
+    known = [*_running(host), *saved_etcds(state)]
+    if not known:
+        return host
+    discovery = discover(host.root)
+    installed = _installed(discovery, host)
+    has_installation = bool(installed or discovery.findings or discovery.server or discovery.k0s)
+    clusters = configured_clusters(access, cluster)
+    urls = endpoints or [url for one in clusters for url in one.endpoints]
+    fitting = [one for one in known if one.data_directory not in installed and one.etcd.member_count == 1]
+    if data_dir is not None:
+        fitting = [one for one in fitting if one.data_directory == data_dir.resolve()]
+    elif has_installation and (os.geteuid() == 0 or not urls):
+        return host  # somebody's experiment must not take the place of a control plane
+    elif urls:
+        fitting = [one for one in fitting if _listens_at(one.etcd, urls, host)]
+    else:
+        fitting = [one for one in fitting if one.etcd.process] or fitting
+    if not fitting:
+        return host
+    chosen = _only_one(fitting)
+    if saves and chosen.etcd.process:
+        save_start(chosen, state)
+    others = (one.data_directory for one in known if not _is_same(one, chosen))
+    neighbours = frozenset(filter(None, (*installed, *others)))
+    return ManualHost(host.root, _as_configured(chosen.etcd, clusters, host), state, neighbours)
+
+
+def configured_clusters(access: Access, name: str = "") -> list[Cluster]:
+    """The clusters of backstay.toml, or the one with `name`; none if there is no such file, or if it has a mistake."""
+    configuration = access.find_configuration()
+    clusters = configuration.clusters.values() if configuration is not None else ()
+    return [cluster for cluster in clusters if name in ("", cluster.name)]
+
+
+def _running(host: Host) -> list[ManualEtcd]:
+    """Any user can start a process that names any directory. So another user's counts only with that user's own directory."""
+
+    def is_trusted(found: ManualEtcd) -> bool:
+        if not found.start.user:
+            return True
+        ids = ids_of(Path("/"), found.start.user, "")
+        try:
+            return os.geteuid() == 0 and ids is not None and found.data_directory.stat().st_uid == ids[0]
+        except OSError:
+            return False
+
+    return list(filter(is_trusted, running_etcds(host)))
+
+
+def _installed(discovery: EtcdHost, host: Host) -> set[Path | None]:
+    """The data directory of each installation; None for one on other hosts. A settings file alone starts no etcd."""
+    settings = set(map(host.path, SETTINGS_FILES))
+    return {etcd.data_dir and etcd.data_dir.resolve() for etcd in discovery.found if etcd.found_in not in settings}
+
+
+def _only_one(fitting: Sequence[ManualEtcd]) -> ManualEtcd:
+    """The first of `fitting`, if the others are its earlier starts."""
+    chosen = fitting[0]
+    others = [one for one in fitting if not _is_same(one, chosen)]
+    if not others:
+        return chosen
+    choices = {one.data_directory: one.etcd.endpoint for one in (chosen, *others)}
+    raise errors.INSTALLATION_UNCLEAR.error(
+        f"this host has {len(choices)} etcds that were started by hand",
+        why="; ".join(f"{url} keeps its data in {directory}" for directory, url in choices.items()),
+        next_step="choose one: " + " or ".join(fragment("--data-dir {}", directory) for directory in choices),
+    )
+
+
+def _is_same(one: ManualEtcd, other: ManualEtcd) -> bool:
+    return one.data_directory == other.data_directory or share_an_endpoint(one.etcd.client_urls, other.etcd.client_urls)
+
+
+def _as_configured(etcd: Installation, clusters: Iterable[Cluster], host: Host) -> Installation:
+    """`etcd` with the address and the certificates with which it is backed up."""
+    for cluster in clusters:
+        if urls := [url for url in cluster.endpoints if _listens_at(etcd, [url], host)]:
+            cacert, cert, key = (str(path or "") for path in (cluster.cacert, cluster.cert, cluster.key))
+            credentials = Credentials(cacert=cacert, cert=cert, key=key).with_defaults(etcd.credentials)
+            whole = (url for url in urls if "://" in url)
+            return replace(etcd, client_urls=tuple(dict.fromkeys((*whole, *etcd.client_urls))), credentials=credentials)
+    return etcd
+
+
+def _listens_at(etcd: Installation, urls: Sequence[str], host: Host) -> bool:
+    if share_an_endpoint(urls, etcd.client_urls):
+        return True
+    open_ports = {port_of(url) for url in urls_of(etcd.flags, "listen-client-urls") if host_of(url) in EVERYWHERE}
+    return any(port_of(url) in open_ports and _leads_here(host_of(url), host) for url in urls)
+
+
+def _leads_here(name: str, host: Host) -> bool:
+    try:
+        addresses = {str(address[0]) for *_, address in socket.getaddrinfo(name, None)}
+    except (OSError, ValueError) as problem:
+        _log.info("%s does not resolve: %s", name, problem)
+        return False
+    return any(is_loopback(address) or address in host.addresses() for address in addresses)
