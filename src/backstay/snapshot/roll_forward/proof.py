@@ -181,7 +181,8 @@ def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore,
         return False
     founder, member = recoveries[-1].member, hex_id(owner.node_id)
     if member == founder:
-        return stretch.first_index == 1
+        # The first entry only adds the founder. An encrypted store deletes it at its first start, with the old segments.
+        return stretch.first_index <= 2
     begins_with_join = [snapshot.index for snapshot in log.stretches.snapshots[:2]] == [0, stretch.first_index - 1]
     return begins_with_join and {founder, member} <= {hex_id(listed.id) for listed in members_of(backup)}
 
