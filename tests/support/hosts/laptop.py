@@ -1,93 +1,91 @@
-"""An ordinary user who has only backstay on the PATH, and starts a store by hand."""
+"""A machine without etcd, from which an administrator reaches the hosts below one directory through `ssh_stand_in`."""
 
 from __future__ import annotations
 
-import os
-import re
-import shutil
-import signal
-import socket
+import json
+import shlex
 import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+import sys
+from pathlib import Path
+from typing import Any
 
-from backstay.etcd.connection_options import Endpoint
-from backstay.resolve.clusters import listens
-from backstay.runtime.clock import SystemClock
-from backstay.runtime.wait import wait_until
-from tests.support.commands.ordinary_user import OrdinaryUser, ordinary_user
+from tests.support.hosts import ssh_stand_in
 
-_SHELL = shutil.which("bash") or "/bin/sh"
-_SECONDS = 120
+PATIENCE_SECONDS = 600
+_WATCHED_BACKSTAY = Path(__file__).with_name("laptop_disk.py")
+_BEHIND_A_FIREWALL = """
+from backstay.__main__ import main
+from tests.support.faults.firewall import firewall
 
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
+with firewall({urls!r}):
+    main()
+"""
 
 
 class Laptop:
-    """`said` is the output of the last command. The store has `port`, because etcd's usual one is not ours."""
+    def __init__(self, place: Path, hosts: str = "cp1,cp2,cp3") -> None:
+        self.place, self.hosts = place, hosts
+        self.home = place / "laptop"
+        (self.home / "bin").mkdir(parents=True)
+        self.install("ssh", f'exec {shlex.join([sys.executable, "-I", "-S", ssh_stand_in.__file__])} "$@"')
+        self.install_backstay()
+        self.install("sudo", 'shift 3; exec "$@"')
+        self.environment = {
+            "PATH": f"{self.home}/bin:/usr/bin:/bin",
+            "HOSTS": str(place),
+            "HOME": str(self.home),
+            "BACKSTAY_HOST_ROOT": str(self.home),
+        }
 
-    def __init__(self, user: OrdinaryUser) -> None:
-        self.user = user
-        self.home = user.home
-        self.port = free_port()
-        self.said = ""
-        self._store: subprocess.Popen[bytes] | None = None
-        program = user.home / "bin/backstay"
-        program.parent.mkdir()
-        program.write_text(f"#!{user.python}\nfrom backstay.__main__ import main\nmain()\n")
-        program.chmod(0o755)
-        user.environment |= {"PATH": str(program.parent), "PYTHONPYCACHEPREFIX": str(user.home / "bytecode")}
+    def install(self, name: str, script: str) -> None:
+        """Give this machine and all hosts a program."""
+        (self.home / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
+        (self.home / "bin" / name).chmod(0o755)
 
-    def type(self, line: str, *statuses: int) -> str:
-        """Run a line, which must end with 0 or one of `statuses`, and must advise nothing that this user lacks."""
-        with self._shell(line, subprocess.PIPE) as process:
-            self.said = process.communicate(timeout=_SECONDS)[0].decode()
-        assert process.returncode in (statuses or (0,)), f"{line}\n{self.said}"
-        assert not re.search(r"sudo |systemctl|/etc/kubernetes|kubectl|`etcd ", self.said), self.said
-        return self.said
+    def install_backstay(self, source: Path | None = None) -> None:
+        """Give this machine and all hosts the backstay of this checkout, or the one in the directory `source`."""
+        settings = [f"PYTHONPYCACHEPREFIX={sys.pycache_prefix or ''}", f"PYTHONPATH={source or ''}"]
+        python = shlex.join(["env", *settings, sys.executable])
+        on_laptop = f'case "$*" in *--hosts=*) exec {python} -P {shlex.quote(str(_WATCHED_BACKSTAY))} "$@";; esac\n'
+        self.install("backstay", f'{"" if source else on_laptop}exec {python} -m backstay "$@"')
 
-    def printed(self, beginning: str) -> str:
-        """The command with this `beginning` in the last output."""
-        found = re.search(rf"(?:`|^ +|^NEXT: +)({beginning}[^`#\n]*)", self.said, re.MULTILINE)
-        assert found, self.said
-        return found[1].strip()
+    def block(self, host: str, *urls: str) -> None:
+        """Refuse the connections of backstay on `host` to these `urls`, until `install_backstay`."""
+        settings = [f"PYTHONPYCACHEPREFIX={sys.pycache_prefix or ''}", f"PYTHONPATH={Path(__file__).parents[3]}"]
+        blocked = shlex.join(["env", *settings, sys.executable, "-c", _BEHIND_A_FIREWALL.format(urls=urls)])
+        usual = (self.home / "bin/backstay").read_text()
+        self.install("backstay", f'case "$BACKSTAY_HOST_ROOT" in */{host}) exec {blocked} "$@";; esac\n{usual}')
 
-    def start(self, line: str) -> None:
-        """Run the store in the background, and wait until it listens."""
-        self._store = self._shell(f"trap : TERM; {line}", subprocess.DEVNULL)  # the shell ends after the store
-        endpoint = Endpoint.parse(f"127.0.0.1:{self.port}")
-        assert wait_until(lambda: listens(endpoint), SystemClock(), timeout=_SECONDS), line
-
-    def stop(self) -> None:
-        """End the store."""
-        if self._store is not None:
-            with suppress(ProcessLookupError):
-                os.killpg(self._store.pid, signal.SIGTERM)
-            self._store.wait(_SECONDS)
-            self._store = None
-
-    def _shell(self, line: str, output: int) -> subprocess.Popen[bytes]:
+    def start(self, *words: str | Path, **variables: str) -> subprocess.Popen[str]:
+        """Begin `backstay WORDS --hosts ...`."""
+        command = [self.home / "bin/backstay", *words, f"--hosts={self.hosts}"]
+        pipe = subprocess.PIPE
         return subprocess.Popen(
-            [_SHELL, "-c", line],
-            env=self.user.environment,
-            cwd=self.home,
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-            **self.user.become,
+            command, env=self.environment | variables, cwd=self.home, stdin=pipe, stdout=pipe, stderr=pipe, text=True
         )
 
+    def run(self, *words: str | Path, typed: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
+        with self.start(*words, **variables) as process:
+            try:
+                out, err = process.communicate(typed, PATIENCE_SECONDS)
+            finally:
+                process.kill()
+        sys.stdout.write(f"$ backstay {' '.join(map(str, words))}\n{err}{out}[status {process.returncode}]\n")
+        trespassed = self.place / "laptop.trespassed"
+        assert not trespassed.exists(), (
+            f"the laptop has looked for a host's file on its own disk: {trespassed.read_text()}"
+        )
+        return subprocess.CompletedProcess(words, process.returncode, out, err)
 
-@contextmanager
-def new_laptop() -> Iterator[Laptop]:
-    """A laptop, for as long as the block lasts."""
-    with ordinary_user() as user:
-        laptop = Laptop(user)
-        try:
-            yield laptop
-        finally:
-            laptop.stop()
+    def json(self, *words: str | Path, status: int = 0) -> Any:
+        done = self.run(*words, "--quiet", "-o", "json")
+        assert done.returncode == status, done.stderr or done.stdout
+        return json.loads(done.stdout)
+
+    def error(self, *words: str | Path) -> Any:
+        done = self.run(*words, "--quiet", "-o", "json")
+        assert done.returncode != 0, done.stdout
+        return json.loads(done.stderr.splitlines()[-1])
+
+    def sent_to(self, host: str) -> str:
+        return (self.place / f"{host}.sent").read_text()
