@@ -133,7 +133,7 @@ def test_one_command_accepts_one_event_everywhere_and_leaves_the_holds_of_people
     assert host.run("hold", "remove", "--reason", "which one?") == 2
     assert (host.accept("--dry-run"), len(host.holds())) == (0, 5)
     assert (host.accept(), host.run("status")) == (0, 3)
-    assert "webshop" not in host.out and "6 objects in namespace pay" in host.out
+    assert host.out.count("WARNING") == 1 and "WARNING: 6 objects in namespace pay" in host.out
     away = Path("far").rename("away")
     assert host.accept() == 3
     away.rename("far")

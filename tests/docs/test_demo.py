@@ -50,7 +50,7 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             while "Ctrl-C" not in seen:
                 seen += screen.readline()
                 assert "code: " not in seen, seen
-            assert seen.count("WARNING") == 1 and "namespace production (" in seen
+            assert "WARNING" not in seen and seen.count("DELETED") == 1
             assert re.search(r"new-key +Opaque", seen) and "OK: " in seen.partition("objects restored")[2]
             assert not re.search("[0-9a-f]{16}", seen.partition("In another terminal")[0])
             assert "objects restored" in seen
@@ -66,9 +66,7 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             (directory,) = re.findall(r"go to\s+(\S+)", seen)
             text = text_of(page)
             (restored,) = re.findall(r"(\d+) objects restored", seen)
-            assert f"{int(restored) - 1} objects: the" in text, "all but the new Secret"
-            first, last = re.findall(r"From (.+? UTC) to (.+? UTC)", text)[0]
-            assert first != last and "It happened" in text
+            assert f"namespace production ({restored} objects)" in seen and f"{restored} objects: the" in text
             back = html.unescape(re.sub(r"<[^>]*>", "", page.partition('class="command">')[2].partition("</code>")[0]))
             for line in (*TO_TRY, back):
                 subprocess.run(

@@ -75,6 +75,8 @@ class Cluster:
     """The keys of etcd whose values need not decrypt, and the files that a backup need not have."""
     watch: bool = field(default=True, metadata=setting(values.flag))
     """Whether `run` also watches the health of etcd."""
+    notice_deletions: bool = field(default=True, metadata=setting(values.flag))
+    """Whether `run` notices deleted namespaces and definitions, and saves their last state."""
 
     @property
     def places(self) -> Mapping[str, str]:

@@ -12,8 +12,9 @@ from backstay import errors
 from backstay.console.text_format import stamp
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts, without_lost_history
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.tags import read_tags, tags_by_point
+from backstay.repository.notes.tags import all_tags, read_tags, tags_by_point
 from backstay.repository.notes.verification_results import newest_by_point, read_facts
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import Hold, read_holds
 
@@ -43,6 +44,7 @@ class Backup:
     source: Mapping[str, str] = field(default_factory=dict, compare=False)
     """The facts about the etcd that the backup was made from."""
     holds: tuple[Hold, ...] = ()
+    is_extra: bool = False
 
 
 def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
@@ -51,6 +53,7 @@ def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
     points = [without_lost_history(repository, point) for point in catalogue.points if cluster in ("", point.cluster)]
     verified = newest_by_point(read_facts(repository))
     tags = tags_by_point(read_tags(repository))
+    extra = extra_backups(repository, points)
     times = Counter(stamp(point.time) for point in points)
     is_sound = not catalogue.damage  # after damage, a backup can be opened only by its id
     holds: tuple[Hold, ...] = ()
@@ -71,13 +74,14 @@ def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
             None if facts is None else facts.keys,
             None if facts is None else facts.file.size,
             verified[point.id][1].level if point.id in verified else "",
-            tuple(dict.fromkeys((*(facts.tags if facts is not None else ()), *tags.get(point.id, ())))),
+            all_tags(point, facts, tags.get(point.id, ())),
             verified[point.id][0].time if point.id in verified else None,
             sum(new.values()),
             point.stored_bytes,
             "" if writer is None else writer.label,
             {} if facts is None else facts.source,
             tuple(hold for hold in holds if point.id in hold.points),
+            is_extra=point.id in extra,
         )
 
     return tuple(map(backup, points))

@@ -75,7 +75,8 @@ class Drop(NamedTuple):
 
 def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Headline:
     """The verdict of `status` as a sentence about the `backups`, which must be sorted, the oldest first."""
-    found = _about_backups(backups, status, now)
+    regular = [backup for backup in backups if not backup.is_extra]
+    found = _about_backups(regular or backups, status, now)
     if status is None or not status.troubles:
         return found
     if not found.code:

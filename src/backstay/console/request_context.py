@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
@@ -124,6 +125,9 @@ class Visit:
             return Moment(backups[-1].at, revision, backups[-1])
         if (found := self.dataset.backup(wanted)) is not None:
             return Moment(found.at, revision, found)
+        point, _, older = wanted.partition("@")
+        if name == "from" and re.fullmatch("[0-9]{1,19}", older) and (found := self.dataset.backup(point)):
+            return Moment(found.id, int(older), found)
         return self._chosen(name, wanted, revision)
 
     def moment_with(self, revision: int) -> Moment:
@@ -209,7 +213,7 @@ class Visit:
         """The objects at `moment`, or else at the moment of this visit."""
         at, revision, _ = moment or self.moment
         if at == LIVE:
-            with self.cache.state(self.site.running) as state:
+            with self.cache.state(self.site.running(self.dataset)) as state:
                 self.origin = f"{self.origin} and {state.objects.source.describe()}"
                 yield state
             return

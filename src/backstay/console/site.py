@@ -33,6 +33,7 @@ from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.retention_policy import with_entry_of
 from backstay.resolve.sources import Sources, find_repository
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.sources.live_members import MemberHealth, members_of
@@ -57,6 +58,8 @@ class Dataset:
     config: str = ""
     """The path of the configuration file that lists this cluster; empty if the user has specified a source instead."""
     is_repository: bool = False
+    backed_up_to: str = ""
+    """Of a running etcd: the repository for whose cluster backstay.toml may have the connection."""
     has_objects: bool = True
     """Whether the dataset has Kubernetes objects. The value is right as soon as a page has read the dataset."""
     backups: tuple[Backup, ...] = ()
@@ -109,8 +112,6 @@ class Site:
         clock: Clock | None = None,
     ) -> None:
         self.datasets = {dataset.name: dataset for dataset in datasets}
-        self.running = Dataset("", LIVE)
-        """The running etcd of the connection options, for comparisons. It has no pages, and is opened only on request."""
         self.show_secrets = show_secrets
         self.clock = clock or SystemClock()
         self.shell = other_terminal(sources.access)
@@ -118,6 +119,13 @@ class Site:
         self._status = status
         self._statuses: dict[str, tuple[float, ClusterStatus | None]] = {}
         self._sources, self._settings, self._keys = replace(sources, in_part=True), settings, keys
+
+    def running(self, dataset: Dataset) -> Dataset:
+        """The running etcd behind a dataset, for comparisons. It has no pages, and is opened only on request."""
+        repository = dataset.source if dataset.is_repository else ""
+        return Dataset(
+            f"{dataset.name}/{LIVE}", LIVE, cluster=dataset.cluster, config=dataset.config, backed_up_to=repository
+        )
 
     def backups(self, dataset: Dataset, *, within: float = FRESH_SECONDS) -> tuple[Backup, ...]:
         """The backups of a dataset, oldest first, as they were at most `within` seconds ago. Raises the errors of opening it."""
@@ -212,10 +220,24 @@ class Site:
     @contextmanager
     def objects(self, dataset: Dataset, at: str, revision: int) -> Iterator[Objects]:
         """The objects of a dataset at `revision`; 0 means the newest revision. In a repository, `at` names the backup."""
-        sources = replace(self._sources_of(dataset), at="", cluster=dataset.cluster if dataset.is_repository else "")
+        sources = self._sources_of(dataset)
+        if dataset.backed_up_to:
+            sources = _with_configured_etcd(sources, dataset)
+        sources = replace(sources, at="", cluster=dataset.cluster if dataset.is_repository else "")
         settings = replace(self._settings, at=Revision(revision))
         with opened_objects(sources, dataset.source, settings, SilentReporter(), at=at, keys=self._keys) as objects:
             yield objects
+
+
+def _with_configured_etcd(sources: Sources, running: Dataset) -> Sources:
+    """`sources` with the connection that backstay.toml has for a cluster, unless the user has named an etcd."""
+    if (found := find_repository(running.backed_up_to, sources.access)) is None:
+        return sources
+    location, _, access = found
+    named = with_entry_of(location, access).named
+    if named is None or (cluster := named.configuration.clusters.get(running.cluster)) is None:
+        return sources
+    return replace(sources, connection=configured_connection(cluster, sources.connection, access.environment))
 
 
 def _documents(repository: Repository) -> frozenset[str]:

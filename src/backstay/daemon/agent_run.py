@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.backups.agent.alerts import read_etcd_health, sent_alerts
 from backstay.backups.agent.due import Triggers, working_copies
-from backstay.backups.agent.journal import RunMemory
+from backstay.backups.agent.extra_backup import ExtraBackups, unsaved_deletions
 from backstay.backups.agent.metrics import (
     AGENT,
     LAST_SUCCESS,
@@ -31,10 +31,12 @@ from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports
 from backstay.backups.assessment.checks import has_better_files, lacks_manifest
 from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
+from backstay.backups.deletions.look import DeletionWatch
 from backstay.config.model import Configuration
 from backstay.daemon.alerts import Alerts, archive_alarm
 from backstay.daemon.archive_threads import Archives
 from backstay.daemon.base_run import BaseRun
+from backstay.daemon.deletion_notices import send_notices
 from backstay.daemon.etcd_watch import EtcdWatch
 from backstay.daemon.options import RunOptions, RunResult
 from backstay.daemon.verdict import RunVerdict
@@ -42,6 +44,7 @@ from backstay.durable.room import MOVE_SCRATCH
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required
+from backstay.resolve.deletions import look_at_etcd
 from backstay.resolve.destinations import ConfiguredCopy
 from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.recovery.login import configured_connection
@@ -66,16 +69,45 @@ class AgentRun(BaseRun):
         self._restored: RestoredPoint | None = None
         self._previous_backup: datetime | None = None
         self._lacked_manifest = False
+        self._has_looked = False
+        self._connect = functools.cache(self._reach)
         self._alerts_in_heartbeat: list[str] | None = None
 
     def plan(self) -> AgentPlan:
         """The backups that are due. Changes nothing."""
-        return self._agent().plan(self._memory)
+        self.look_for_deletions()
+        is_extra_due = self._has_looked and bool(unsaved_deletions(self._deletions, self._clock.now()))
+        return replace(self._agent().plan(self._memory), is_extra_due=is_extra_due)
+
+    def look_for_deletions(self) -> None:
+        """Find the namespaces and definitions that were deleted since the last run."""
+        if self._cluster.notice_deletions:
+            self._has_looked = not look_at_etcd(self._deletions, self._cluster, self._state, self._connect)
+
+    def save_deleted(self, report: AgentReport) -> AgentReport:
+        """Save the state before these deletions, and send their notice. Returns `report` with the extra backup."""
+        if not self._has_looked:
+            return report
+        extra = ExtraBackups(
+            watch=self._deletions,
+            promised=self._promise,
+            copies={copy.name: copy for copy in self._copies},
+            locations=self._cluster.places,
+            open_source=lambda: self._read_cluster(self._connect()),
+            clock=self._clock,
+            workers=ThreadedWorkers(),
+        )
+        report = replace(report, extra=(*report.extra, *extra.save()))
+        with self._as_warning("this host cannot remember which namespaces exist: "):
+            self._deletions.store()  # first: on a full disk, every run would send the notice again
+            send_notices(extra, self._cluster, self._access, self._alerts, report)
+            self._deletions.store()
+        return report
 
     def back_up(self) -> AgentReport:
         """Make the backups that are due, unless it is another host's turn, and remember them."""
         before = self._memory
-        self._previous_backup = _newest_backup(before)
+        self._previous_backup = before.newest_backup
         at_once = self._options.is_manual or self._journal.is_requested
         drilled = expecting_drills(self._promise, self._cluster.places, before, self._clock.now(), at_once=at_once)
         report = self._agent(self._turns, drilled).run(before, at_once=at_once)
@@ -192,20 +224,23 @@ class AgentRun(BaseRun):
         return self._wiring.copies(self._cluster, self._promise)
 
     @functools.cached_property
+    def _deletions(self) -> DeletionWatch:
+        return DeletionWatch(self._state, self._cluster.name)
+
+    @functools.cached_property
     def _turns(self) -> Turns:
         troubled = troubled_copies(self._state, self._cluster.name, self._cluster.places)
         return Turns(self._promise, _repositories(self._copies), ThreadedWorkers(), troubled)
 
     def _agent(self, turns: Turns | None = None, drilled: Collection[str] = ()) -> Agent[ReadCluster]:
         """The maker of the backups. The copies in `drilled` leave the reading of their new backup to the drill."""
-        connect = functools.cache(self._reach)
         return Agent(
             self._promise,
             [_expecting_drill(copy) if copy.name in drilled else copy for copy in self._copies],
-            lambda: self._read_cluster(connect()),
+            lambda: self._read_cluster(self._connect()),
             clock=self._clock,
             workers=ThreadedWorkers(),
-            find_triggers=lambda names: self._find_triggers(names, connect),
+            find_triggers=self._find_triggers,
             before_work=self._begin_work,
             recheck=copies_to_recheck(self._state, self._cluster.name),
             turns=turns,
@@ -233,13 +268,13 @@ class AgentRun(BaseRun):
         # If a full disk has refused the note, each run would begin to wait anew.
         return since is None and self._journal.load().manifest_missed is not None
 
-    def _find_triggers(self, names: Collection[str], connect: Callable[[], ConnectionOptions]) -> Triggers:
+    def _find_triggers(self, names: Collection[str]) -> Triggers:
         """Look at the host and at etcd for what has outdated the last backups in these copies."""
         return Triggers(
             changed_files=[
                 copy.name for copy in self._copies if copy.name in names and has_better_files(copy.settings)
             ],
-            has_other_history=has_other_history(self._state, self._cluster.name, connect),
+            has_other_history=has_other_history(self._state, self._cluster.name, self._connect),
         )
 
     def _connection(self) -> ConnectionSettings:
@@ -292,7 +327,3 @@ def _repositories(copies: Iterable[ConfiguredCopy]) -> list[RepositoryCopy]:
 
 def _expecting_drill(copy: ConfiguredCopy) -> ConfiguredCopy:
     return replace(copy, expects_drill=True) if isinstance(copy, RepositoryCopy) else copy
-
-
-def _newest_backup(memory: RunMemory) -> datetime | None:
-    return max((copy.last_good.started for copy in memory.copies.values() if copy.last_good), default=None)

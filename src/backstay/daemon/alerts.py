@@ -277,6 +277,21 @@ class Alerts:
                 was_due = True
         return was_due
 
+    @property
+    def receivers(self) -> Sequence[Receiver]:
+        """Those who get the alerts."""
+        return self._receivers
+
+    def send_once(self, receiver: Receiver, message: Message) -> bool:
+        """Send a message that belongs to no trouble. Returns whether it was sent."""
+        try:
+            if receiver not in self._failed:
+                send(receiver, message, self._environment)
+                note_delivered(self._state, receiver)
+        except errors.BackstayError as problem:
+            self._warn(receiver, problem)
+        return receiver not in self._failed
+
     @contextmanager
     def guarding(self) -> Iterator[None]:
         """Send an alert if an error ends the `with` block, unless the error is that another run is active."""
@@ -316,12 +331,7 @@ class Alerts:
             cluster=self._cluster, state="ok", subject=subject, text=text, name=BACKUPS.name, is_last=self._is_alone()
         )
         for receiver in receivers:
-            try:
-                if receiver not in self._failed:
-                    send(receiver, message, self._environment)
-                    note_delivered(self._state, receiver)
-            except errors.BackstayError as problem:
-                self._warn(receiver, problem)
+            self.send_once(receiver, message)
 
     def _warn(self, receiver: Receiver | None, problem: errors.BackstayError) -> None:
         self._reporter.warn(str(problem), code=problem.kind.code)

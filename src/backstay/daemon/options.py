@@ -55,4 +55,4 @@ class RunResult:
     @property
     def has_worked(self) -> bool:
         """Whether anything was due."""
-        return not isinstance(self.report, AgentReport) or bool(self.report.due)
+        return not isinstance(self.report, AgentReport) or bool(self.report.due or self.report.extra)

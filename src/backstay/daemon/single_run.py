@@ -31,11 +31,16 @@ def run_once(run: AgentRun | MaintainerRun, show: Show, archives: Archives | Non
 
 def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStatus:
     with run.attempt():
+        run.look_for_deletions()  # first, while this host knows the keys of the previous backup
         report = run.back_up()
+        report = run.save_deleted(report)
         # A drill can take long, or be killed. So people, and then the other hosts, learn about the backups first.
         run.alert_about_backups(report)
         run.put_heartbeats(report)
         report = run.drill_and_delete(report)
+        if report.has_saved:  # no timer has started another run meanwhile
+            run.look_for_deletions()
+            report = run.save_deleted(report)
         run.alert_about_checks(report)
         run.renew_verdict(report)  # after the alerts, because it tells only the troubles that they do not cover
         run.put_heartbeats(report)  # again, so that no other host repeats the later alerts

@@ -60,7 +60,8 @@ class RunVerdict:
 
     def renew(self, report: AgentReport, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]) -> None:
         """Reach a new verdict if one is due, send its alert, and add the run to the record. Call this with the lock."""
-        if not report.due and (report.turn_of or not is_outdated(self._last, self._basis(now), self._promise, now)):
+        has_news = bool(report.due) or any(outcome.findings for outcome in report.extra)
+        if not has_news and (report.turn_of or not is_outdated(self._last, self._basis(now), self._promise, now)):
             return
         spool = self._spool()
         spool.add(entries_of_run(report, self._cluster.plain_copies))

@@ -161,6 +161,16 @@ class ClusterDirectory:
         return self.path / "etcd-history.unsaved"
 
     @property
+    def inventory(self) -> Path:
+        """The namespaces and definitions that etcd had at the last look."""
+        return self.path / "inventory"
+
+    @property
+    def deletions(self) -> Path:
+        """The namespaces and definitions that were deleted in the last seven days."""
+        return self.path / "deletions"
+
+    @property
     def request(self) -> Path:
         """Exists if the next run has to make backups, due or not."""
         return self.path / "requested"

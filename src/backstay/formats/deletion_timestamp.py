@@ -9,6 +9,8 @@ The numbers of these fields are the same in every type, so no schema is needed.
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime
+from typing import Any
 
 from backstay.errors import FormatError
 from backstay.formats import cbor, protowire
@@ -18,6 +20,8 @@ from backstay.formats.mvcc import KeyValue
 
 _FIELD = "deletionTimestamp"
 _PROTOBUF_PATH = (2, 1, 9)
+_CREATION_PATH = (2, 1, 8)
+_SECONDS = 1
 
 
 def is_terminating(item: KeyValue) -> bool | None:
@@ -29,7 +33,7 @@ def is_terminating(item: KeyValue) -> bool | None:
         return False if is_other_data else unknown
     try:
         if value.startswith(PROTOBUF_MAGIC):
-            return _has_path(value[len(PROTOBUF_MAGIC) :])
+            return bool(_message_at(value, _PROTOBUF_PATH))
         if _FIELD.encode() not in value or not value.lstrip().startswith((b"{", CBOR_MAGIC)):
             return False
         document = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
@@ -39,8 +43,30 @@ def is_terminating(item: KeyValue) -> bool | None:
     return isinstance(metadata, dict) and bool(metadata.get(_FIELD))
 
 
-def _has_path(message: bytes) -> bool:
-    for wanted in _PROTOBUF_PATH:
+def creation_time(value: bytes) -> float | None:
+    """The creationTimestamp of a stored object, in seconds since 1970; None if it has none, or cannot be read."""
+    return _timestamp(value, "creationTimestamp", _CREATION_PATH)
+
+
+def deletion_time(value: bytes) -> float | None:
+    """The deletionTimestamp, as `creation_time` returns it."""
+    return _timestamp(value, _FIELD, _PROTOBUF_PATH)
+
+
+def _timestamp(value: bytes, field: str, path: tuple[int, ...]) -> float | None:
+    try:
+        if value.startswith(PROTOBUF_MAGIC):
+            time = {number: content for number, _, content in protowire.read_fields(_message_at(value, path))}
+            return datetime.fromtimestamp(int(time[_SECONDS]), UTC).timestamp()
+        document: Any = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
+        return datetime.fromisoformat(document["metadata"][field]).timestamp()
+    except (FormatError, ValueError, LookupError, TypeError, OverflowError, OSError, RecursionError):
+        return None
+
+
+def _message_at(value: bytes, path: tuple[int, ...]) -> bytes:
+    message = value[len(PROTOBUF_MAGIC) :]
+    for wanted in path:
         found = (content for number, _, content in protowire.read_fields(message) if number == wanted)
         message = next((content for content in found if isinstance(content, bytes)), b"")
-    return bool(message)
+    return message

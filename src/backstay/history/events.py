@@ -69,6 +69,11 @@ class Event:
     def deletion(self) -> Deletion | None:
         return next(filter(None, (kept.deletion for kept in (self.backup, *self.kept.values()))), None)
 
+    @property
+    def namespaces(self) -> list[str]:
+        """The namespaces that its warning names."""
+        return list(_main_namespaces(self.deletion)) if self.deletion and not self.is_over else []
+
     def is_news(self, now: datetime) -> bool:
         """Whether it is a warning, or one that has just ended with keys that are not back."""
         if not self.is_over:
@@ -79,7 +84,7 @@ class Event:
         )
 
     def what(self, *, with_names: bool = True) -> str:
-        """What has happened. The names of namespaces must stay on the host."""
+        """What has happened. The record and the alerts get it without the names of namespaces."""
         if self.deletion is not None:
             return describe_deletion(self.deletion, with_names=with_names)
         if self.backup.counts:
@@ -140,7 +145,7 @@ class Event:
                 state = fragment("{} --at {}", source, self.name)
         if deletion is not None and not deletion.has_objects:
             return "See the keys", suggest(OWN, "backstay keys {}", state)
-        names = list(_main_namespaces(deletion)) if deletion and with_names and not self.is_over else []
+        names = self.namespaces if with_names else []
         if not names:
             return "See what", suggest(OWN, "backstay kube lost --from {}", state)
         selection = arguments(f"namespace/{name}" for name in names) if names[1:] else fragment("-n {}", names[0])

@@ -54,6 +54,7 @@ _WORKLOADS = frozenset(
     (b"pods", b"replicasets", b"jobs", b"controllerrevisions", b"services/endpoints", b"endpointslices")
 )
 """Controllers create and delete these by the hundred, in a node upgrade or overnight. So their number shows no loss."""
+_ROLLOUTS = ("replicasets", "controllerrevisions")
 _ALSO_OF_USERS = frozenset(("clusterroles", "clusterrolebindings", "priorityclasses", "roles", "rolebindings"))
 """A control plane writes some of these, so they are not counted. Nothing brings back those that people wrote."""
 _MOST_RESOURCES = 2000
@@ -84,7 +85,7 @@ def kind_of(key: bytes, lease: int) -> KeyKind:
 
 def is_counted(key: bytes, lease: int) -> bool:
     """Whether a key counts for the rule of `key_loss`: a user has written it, it does not expire, and it is not a workload."""
-    return kind_of(key, lease) is KeyKind.USER and _resource_of(key) not in _WORKLOADS
+    return kind_of(key, lease) is KeyKind.USER and resource_of(key) not in _WORKLOADS
 
 
 def is_workload(resource: str) -> bool:
@@ -92,7 +93,8 @@ def is_workload(resource: str) -> bool:
     return resource.encode() in _WORKLOADS
 
 
-def _resource_of(key: bytes) -> bytes:
+def resource_of(key: bytes) -> bytes:
+    """The resource in a key of Kubernetes; empty for another key."""
     found = _RESOURCE.match(key)
     return found[1] if found else b""
 
@@ -162,13 +164,16 @@ class KeyTable:
             table.folders = tuple(folders)
         return table
 
-    def followed_keys(self) -> Iterator[tuple[int, Folder]]:
-        """The hash and the folder of each key that must come back after a deletion. Without `folders`, that is every key."""
+    def followed_keys(self, *, with_rollouts: bool = False) -> Iterator[tuple[int, Folder]]:
+        """The hash and the folder of each key that must come back after a deletion. Without `folders`, that is every key.
+
+        `with_rollouts` adds the revisions of workloads, which a restore brings back too.
+        """
         folders = self.folders or (Folder(start=0, resource="", namespace=""),)
         ends = [*(folder.start for folder in folders[1:]), len(self.hashes)]
         unmanaged = set(self.unmanaged)
         for folder, end in zip(folders, ends, strict=True):
-            if is_workload(folder.resource):
+            if is_workload(folder.resource) and not (with_rollouts and folder.resource in _ROLLOUTS):
                 yield from ((self.hashes[at], folder) for at in range(folder.start, end) if at in unmanaged)
             else:
                 kinds = LASTING if folder.resource in _ALSO_OF_USERS else (KeyKind.USER,)

@@ -6,6 +6,7 @@ has no network of its own, so that a browser can reach the console. The labs' fe
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -14,8 +15,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import urlencode
 
 from backstay import errors
+from backstay.backups.deletions.look import DeletionWatch
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster import control_plane
@@ -27,6 +30,7 @@ from backstay.lab.shell import write_kubeconfig
 from backstay.lab.state.directories import LabDirectory
 from backstay.runtime.machine import SANDBOX_VARIABLE
 
+NAMESPACES = 25
 _MODULES = {"backstay": "backstay", "kubectl": "backstay.lab.tools.kubectl"}
 
 
@@ -35,8 +39,7 @@ class Chapter(NamedTuple):
 
     title: str
     lines: tuple[str, ...]
-    has_loss: bool = False
-    """Whether its commands may report that etcd has lost data."""
+    is_after_compaction: bool = False
 
 
 BACK_UP = "backstay run --now"
@@ -50,18 +53,21 @@ STORY = (
         (
             "kubectl create secret generic new-key -n production --from-literal=key=1234",
             "kubectl delete namespace production",
-            BACK_UP,
-            "backstay status",
         ),
-        has_loss=True,
+    ),
+    Chapter("Within two minutes, the timer starts its usual run", ("backstay run --once",)),
+    Chapter(
+        "Later, etcd has compacted its history, and somebody looks", ("backstay status",), is_after_compaction=True
     ),
     Chapter(
         "Bring everything back, while the cluster keeps running",
-        ("backstay kube restore near -n production --yes", "kubectl get secret new-key -n production"),
+        (
+            "backstay kube restore near -n production --yes",
+            "kubectl get secret new-key -n production",
+            "backstay status",
+        ),
     ),
-    Chapter("The next backup ends the warning", (BACK_UP, "backstay status")),
 )
-CHANGES_PAGE = "shop/changes"
 TO_TRY = (
     suggest(OWN, "backstay list near"),
     suggest(OWN, "backstay kube get near pods -A"),
@@ -73,6 +79,7 @@ class SampleCluster:
     """A running sample cluster. Commands run in `directory`, with the variables in `environment`."""
 
     def __init__(self, scene: Scene) -> None:
+        self._scene = scene
         self.directory = scene.host
         self.environment = {
             **scene.settings.python,
@@ -82,7 +89,21 @@ class SampleCluster:
             "KUBECONFIG": str(scene.place.behind / "kubeconfig"),
         }
 
-    def run(self, chapter: Chapter, line: str) -> str:
+    def play(self, chapter: Chapter) -> Iterator[str]:
+        """Prepare a chapter, and yield its lines for `run`."""
+        if chapter.is_after_compaction:
+            with self._scene.client() as etcd:
+                etcd.kv.compact(etcd.maintenance.status().header.revision, physical=True)
+        yield from chapter.lines
+
+    def page_of_deletion(self) -> str:
+        """The page of the console that compares the states before and after the deletion."""
+        (log,) = self.directory.glob("**/clusters/shop/deletions")
+        (deletion,) = DeletionWatch(log.parents[2], "shop").log.deletions
+        assert deletion.saved is not None
+        return f"shop/changes?{urlencode({'from': deletion.state, 'to': deletion.saved.backup})}"
+
+    def run(self, line: str) -> str:
         """Run a line of the story without the user's variables, and return its result. Raises `LAB_FAILED`."""
         home = str(self.directory)
         done = subprocess.run(
@@ -94,7 +115,7 @@ class SampleCluster:
             text=True,
             check=False,
         )
-        if done.returncode != ExitStatus.OK and not (chapter.has_loss and done.returncode == ExitStatus.WARNINGS):
+        if done.returncode != ExitStatus.OK:
             raise errors.LAB_FAILED.error(
                 f"the demo has failed: `{line}` ended with status {done.returncode}",
                 why=done.stdout + done.stderr,
@@ -123,6 +144,23 @@ def sample_cluster() -> Iterator[SampleCluster]:
             start_supervisor(lab_dir, is_owned=True, is_isolated=False)
             scene = Scene(lab_dir, settings)
             control_plane.set_up(scene, "before")
+            _add_teams(scene)
             yield SampleCluster(scene)
         finally:
             stop_supervisor(lab_dir)
+
+
+def _add_teams(scene: Scene) -> None:
+    """Make production a small part of the cluster, as it is in most. The loss of half of all keys would be easy to notice."""
+    with scene.client() as etcd:
+        existing = next(etcd.kv.range_pages(b"/registry/namespaces/", keys_only=True)).count
+        for team in (f"team-{number + 1}" for number in range(NAMESPACES - existing)):
+            namespace = {
+                "kind": "Namespace",
+                "apiVersion": "v1",
+                "metadata": {"name": team},
+                "status": {"phase": "Active"},
+            }
+            etcd.kv.put(f"/registry/namespaces/{team}".encode(), json.dumps(namespace).encode())
+            for name in ("settings", "features", "routes", "limits", "dashboards"):
+                etcd.kv.put(*control_plane.config_map(team, name, {"owner": team}))

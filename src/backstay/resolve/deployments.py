@@ -63,6 +63,7 @@ def deployment_from(
         interval=promise.interval,
         schedule=str(schedule or ""),
         maintains=chosen.maintain,
+        notices_deletions=chosen.notice_deletions,
         scratch=PurePosixPath(configuration.scratch_dir) if configuration.scratch_dir else None,
         shares=share_mount_points(),
         service_namespace=service_namespace(chosen.endpoints),

@@ -29,7 +29,7 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import put_hold
 from backstay.resolve.breaks import name_of, warn_of
 from backstay.resolve.buckets import local_snapshot
-from backstay.resolve.clusters import reach_and_report
+from backstay.resolve.clusters import reach, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.repositories import Access, state_of
@@ -70,6 +70,7 @@ class ManualBackup:
         self._reporter = reporter
         self._clock = SystemClock()
         self._connection = request.connection
+        self._own_cluster: Cluster | None = None
         self.settings = BackupSettings(request.cluster or USUAL_CLUSTER, root=access.root)
         if configured := _find_configured(request, access):
             self._follow_configuration(*configured)
@@ -89,6 +90,8 @@ class ManualBackup:
                 self._reporter.note(
                     f"the `companions` of {cluster.name} are not stored, because {foreign}; --with-companions stores them"
                 )
+        else:
+            self._own_cluster = cluster
 
     def _follow_options(self) -> None:
         request = self._request
@@ -109,8 +112,8 @@ class ManualBackup:
 
     def reach(self) -> ConnectionOptions:
         """The connection to the running etcd."""
-        connection = self._request.ask_password(self._connection)
-        options = reach_and_report(connection, self._reporter, root=self._access.root).options
+        self._connection = self._request.ask_password(self._connection)
+        options = reach_and_report(self._connection, self._reporter, root=self._access.root).options
         if not self._request.is_dry_run:
             remember_start(options, self._access.environment)
         return options
@@ -143,6 +146,7 @@ class ManualBackup:
         target = BackupTarget(repository, state, self.settings, self._clock, os.urandom)
         try:
             with self.open_source(progress) as source:
+                self._note_deletions()
                 return create_backup(target, source, replace(options, began=began), progress)
         except errors.BackstayError as problem:
             # A mistake on the command line is no attempt, and a failing storage would fail again.
@@ -150,6 +154,15 @@ class ManualBackup:
                 failure = Entry(kind=Kind.BACKUP, time=began, result=problem.kind.code)
                 record(repository, self.settings.cluster, [failure], key)
             raise
+
+    def _note_deletions(self) -> None:
+        if self._own_cluster is not None:
+            from backstay.resolve.deletions import note_deletions
+
+            access = self._access
+            note_deletions(
+                self._own_cluster, access.state_directory, lambda: reach(self._connection, root=access.root).options
+            )
 
     def hold(self, repository: Repository, point: Manifest, reason: str) -> bool:
         """Protect the new backup. A failure is only a warning, because the backup exists and must not be repeated."""

@@ -30,5 +30,5 @@ def follow(console: ConsoleClient, target: str) -> str:
     answer = console.get(target)
     while answer.status == 303:
         answer = console.get(answer.headers["Location"])
-    assert answer.status == 200, target
+    assert answer.status == 200, f"{target}: {text_of(answer.body)}"
     return text_of(answer.body)

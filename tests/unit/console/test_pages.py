@@ -58,7 +58,7 @@ def test_the_first_page_is_that_of_the_only_cluster(console: ConsoleClient) -> N
 def test_a_deleted_namespace_is_two_clicks_away(console: ConsoleClient) -> None:
     home = console.get("/prod").body
     target = html.unescape(re.findall(r'href="([^"]+)">What was deleted\?', home)[0])
-    page = console.get(target).body
+    page = console.get(console.get(target).headers["Location"]).body
     assert "<h1>Namespace production was deleted</h1>" in page
     assert "backstay kube restore" in text_of(page)
     before = html.unescape(re.findall(r'href="([^"]+)">See them as they were', page)[0])

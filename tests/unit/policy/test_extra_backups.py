@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from backstay.policy import plain_retention
+from backstay.policy.deletions import is_within_allowance
 from backstay.policy.retention.decide import Kept, decide, fading_points
 from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import DAY, DEFAULT, EXTRA_KEPT, Count, Policy
@@ -58,3 +59,13 @@ def test_plain_files_follow_the_same_rule(days: int) -> None:
         return set(plain_retention.decide(files, NOW, plain_retention.Retention(days * DAY)).keep)
 
     assert kept(POINTS) == kept(NIGHTLY) | {point.id for point in YOUNG_EXTRA}
+
+
+def test_in_a_week_of_deletions_the_young_never_use_up_the_allowance_of_the_old() -> None:
+    made: list[datetime] = []
+    for number in range(7 * 200):
+        now = BEGIN + number * DAY / 200
+        if is_within_allowance(2 * DAY if number % 5 == 0 else DAY / 24, made, now):
+            made.append(now)
+        assert is_within_allowance(8 * DAY, made, now)
+    assert 7 * 12 < len(made) <= 7 * 24

@@ -21,7 +21,12 @@ _LONGEST_NTFY_BYTES = 4000
 """ntfy turns a longer message into an attachment."""
 _LONGEST_CARD = 8000
 """Teams refuses a message of more than 28 kB."""
-_FIRING_FOR = {"failing": timedelta(days=2), "test": timedelta(minutes=5), "ok": timedelta(minutes=-5)}
+_FIRING_FOR = {
+    "failing": timedelta(days=2),
+    "test": timedelta(minutes=5),
+    "notice": timedelta(minutes=15),
+    "ok": timedelta(minutes=-5),
+}
 """Alertmanager ends an alert that is not repeated within minutes, unless it has its own end.
 
 It resolves an alert only for an end in its own past, so that end leaves room for clocks that differ.
@@ -32,7 +37,7 @@ _TEXT = {"Content-Type": "text/plain; charset=utf-8"}
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A message about a cluster. Programs can read its `state`, which is `failing`, `ok` or `test`.
+    """A message about a cluster. Programs can read its `state`, which is `failing`, `ok`, `notice` or `test`.
 
     `name` is the same in the messages about the beginning and the end of a trouble. `is_last`: no other trouble is left.
     """
@@ -91,7 +96,7 @@ def chat_body(host: str, message: Message) -> dict[str, object]:
 
 def _alert(message: Message, now: datetime) -> dict[str, object]:
     end = now + _FIRING_FOR[message.state]
-    severity = "info" if message.state == "test" else "critical"
+    severity = "info" if message.state in ("test", "notice") else "critical"
     return {
         "labels": {
             "alertname": message.name,

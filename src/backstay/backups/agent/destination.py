@@ -51,6 +51,16 @@ class Stored:
     """Whether a reader has reported damage in the copy."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExtraBackup:
+    """An extra backup, by its id or the name of its file. `host` has made it; empty for this host, or if that is unknown."""
+
+    name: str
+    time: datetime
+    revision: int
+    host: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class Verified:
     """A successful verification: which point reached which level, when, with which programs, and how long it took."""

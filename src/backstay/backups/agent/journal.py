@@ -120,6 +120,11 @@ class RunMemory:
     maintainer_began: datetime | None = None
     """When the maintainer last began to work."""
 
+    @property
+    def newest_backup(self) -> datetime | None:
+        """When the last good run began, for any copy and on any host."""
+        return max((copy.last_good.started for copy in self.copies.values() if copy.last_good), default=None)
+
     def of(self, name: str) -> CopyMemory:
         """The memory of the copy `name`; empty if there is none."""
         return self.copies.get(name, CopyMemory())

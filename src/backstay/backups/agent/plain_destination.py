@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.backups.agent.destination import CheckResult, CopyState, MaintenanceResult, Stored
+from backstay.backups.agent.destination import CheckResult, CopyState, ExtraBackup, MaintenanceResult, Stored
 from backstay.backups.agent.plain_state import INTACT, plain_state
 from backstay.backups.assessment.checks import assess
 from backstay.backups.assessment.last_report import save_report
@@ -126,6 +126,15 @@ class OpenPlainCopy:
             if whose is Whose.OWN and counts_for_schedule(self._destination, name):
                 return saved
         return None
+
+    def extra_backups(self, since: datetime) -> list[ExtraBackup]:
+        """The extra backups from `since` on, oldest first."""
+        files = (held.file for held in examine(self._destination, self._cluster).backups)
+        return [
+            ExtraBackup(name=file.name, time=file.saved, revision=file.revision or 0)
+            for file in sorted(files, key=lambda file: file.saved)
+            if file.is_extra and file.whose is Whose.OWN and file.saved >= since
+        ]
 
     def store(self, source: ReadCluster, taken: datetime, *, is_extra: bool = False) -> Stored:
         with NamelessFile(source.scratch) as sealed:

@@ -19,6 +19,7 @@ from backstay.backups.agent.destination import (
     POINTS_DISPUTED,
     CheckResult,
     CopyState,
+    ExtraBackup,
     MaintenanceResult,
     OwnMaintenance,
     Stored,
@@ -54,6 +55,7 @@ from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.verification import Checked, due, oldest
 from backstay.repository.archive.timeline import Timeline
+from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
@@ -68,10 +70,11 @@ from backstay.repository.notes.verification_results import (
 )
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import damaged_points
-from backstay.repository.points.extra_backups import extra_backups
+from backstay.repository.points.extra_backups import extra_backups, tagged_as_extra
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.record.entries import Entry
+from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Documents, Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -178,6 +181,29 @@ class OpenRepositoryCopy:
     def key_counts(self, since: datetime) -> list[KeyCount]:
         """The counts of keys in the backups after `since`."""
         return list(recorded_counts(self._repository, self._state, self._copy.cluster, since))
+
+    def extra_backups(self, since: datetime) -> list[ExtraBackup]:
+        """The extra backups of this host's history from `since` on, oldest first. The record has their revisions without a key."""
+        lineage = self._state.lineage(self._copy.cluster)
+        tagged = tagged_as_extra(self._repository) if self._repository.format == FORMAT_1 else frozenset()
+        own = self._own_label()
+        return [
+            ExtraBackup(
+                name=entry.subject,
+                time=entry.time,
+                revision=entry.revision,
+                host="" if entry.host == own else entry.host,
+            )
+            for entry in read_recent(self._repository, self._copy.cluster, since)
+            if entry.revision is not None and entry.subject.startswith(lineage)
+            if entry.extra or entry.subject in tagged
+        ]
+
+    def _own_label(self) -> str:
+        """The name of this host in the repository; empty without a trusted key."""
+        key = outcome(self._state.signing_key)
+        own = self._repository.trust.writer(key.public) if isinstance(key, SigningKey) else None
+        return "" if own is None else own.label
 
     def store(self, source: ReadCluster, taken: datetime, *, is_extra: bool = False) -> Stored:
         from backstay.backups.create.create import BackupTarget, create_backup
@@ -360,10 +386,9 @@ class OpenRepositoryCopy:
 
     def _entries_of_other_hosts(self, now: datetime) -> tuple[Entry, ...]:
         """The state directory has newer news about this host than the record."""
-        key = outcome(self._state.signing_key)
-        own = self._repository.trust.writer(key.public) if isinstance(key, SigningKey) else None
+        own = self._own_label()
         entries = recent_entries(self._repository, self._copy.cluster, now)
-        return tuple(entry for entry in entries if own is None or entry.host != own.label)
+        return tuple(entry for entry in entries if not own or entry.host != own)
 
     def _last_key_use(self) -> datetime | None:
         tested = last_proven(read_proofs(self._repository)).values()

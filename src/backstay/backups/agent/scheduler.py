@@ -69,6 +69,11 @@ class CopyOutcome:
         return tuple(finding for part in parts if part is not None for finding in part.findings)
 
     @property
+    def has_trouble(self) -> bool:
+        """Whether the backup has failed, or has a warning."""
+        return self.failure is not None or any(finding.severity > Severity.NOTE for finding in self.findings)
+
+    @property
     def later_failures(self) -> tuple[errors.BackstayError, ...]:
         """The errors of verifying, drilling and deleting."""
         own = self.maintenance or OwnMaintenance()
@@ -93,6 +98,8 @@ class AgentReport:
     copies: tuple[str, ...]
     turn_of: str = ""
     """The host to which this run has left a due backup."""
+    extra: tuple[CopyOutcome, ...] = ()
+    """The results of an extra backup after a deletion."""
 
     @property
     def has_saved(self) -> bool:
@@ -115,6 +122,8 @@ class AgentReport:
                 return status
         if failures and len(failures) == len(self.copies):
             return failures[0].kind.exit_status
+        if any(outcome.has_trouble for outcome in self.extra):
+            return ExitStatus.WARNINGS
         return ExitStatus.WARNINGS if statuses or severity is Severity.WARNING else ExitStatus.OK
 
 
@@ -133,6 +142,8 @@ class AgentPlan:
     timeout: timedelta
     triggers: Triggers
     turn_of: str = ""
+    is_extra_due: bool = False
+    """Whether a deletion needs an extra backup."""
 
     @property
     def next_start(self) -> datetime:

@@ -21,6 +21,7 @@ from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_li
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
 from backstay.backups.assessment.last_report import AssessmentReport
+from backstay.backups.deletions.summary import DeletionSummary
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.known_values import known
@@ -310,6 +311,7 @@ class ClusterStatus:
     has_alert: bool | None = None
     """Whether somebody is told when its backups fail. None without a configuration."""
     undelivered: tuple[UndeliveredAlert, ...] = ()
+    deletions: DeletionSummary | None = None
 
     @property
     def label(self) -> str:

@@ -52,10 +52,9 @@ from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.lineage.public_facts import PublicFacts
-from backstay.repository.notes.tags import put_tag
+from backstay.repository.notes.tags import EXTRA_TAG, put_tag
 from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
-from backstay.repository.points.extra_backups import EXTRA_TAG
 from backstay.repository.points.incremental import newest_lineage
 from backstay.repository.points.store_keys import with_store_keys
 from backstay.repository.points.writer import back_up
@@ -244,7 +243,10 @@ def _commit(
         public=PublicFacts(comparison=compared.comparison, assessment=assessment, extra=options.is_extra),
         archived=SpooledHistory(archive_directory(state.directory, cluster), repository, clock, patience),
     )
-    writer = Writer(key, state.epoch(repository, now, entropy), now, entropy, source.scratch, progress, options.rule)
+    epoch = state.epoch(repository, now, entropy)
+    # A new day makes no extra backup a full one, after which this host would drop the key of last night's backup.
+    rule = replace(options.rule, kept_epochs=state.kept_epochs(repository) if options.is_extra else ())
+    writer = Writer(key, epoch, now, entropy, source.scratch, progress, rule)
     committed = back_up(repository, store, classification, draft, memory, writer)
     memory = None  # free the old memory before the new one is stored: with millions of records, each is large
     if options.is_extra and committed.manifest.format == FORMAT_1:

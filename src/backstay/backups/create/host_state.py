@@ -204,6 +204,10 @@ class WriterState:
             if key is None or key.id.day not in needed:
                 self._remove(path)
 
+    def kept_epochs(self, repository: Repository) -> list[EpochId]:
+        """The daily keys that this host still has for the present recipients."""
+        return [key.id for _, trust, key in self._epochs() if key is not None and trust == repository.trust.number]
+
     def end_epoch(self) -> None:
         """Remove the key of today, so that the next backup or batch gets a new one."""
         for path in self._files(_EPOCH):

@@ -75,5 +75,5 @@ class BackupOptions:
 
     @property
     def rule(self) -> BaseRule:
-        """When the backup is a full one. A new day makes no extra backup full: the host would lose the key of the last one."""
-        return BaseRule(is_readable=not self.is_extra, forced=self.full_because)
+        """When the backup is a full one."""
+        return BaseRule(is_readable=True, forced=self.full_because)

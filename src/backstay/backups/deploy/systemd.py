@@ -145,7 +145,7 @@ def systemd_units(
     units = {
         f"{name}.service": _service(deployment, name, "a backup", words, hidden=apart),
         f"{name}-failed.service": _alert_service(deployment, name, "a backup", words),
-        f"{name}.timer": _timer(deployment, "a backup", deployment.minutes),
+        f"{name}.timer": _timer(deployment, "a backup", deployment.timer_minutes),
     }
     if deployment.has_archive:
         own = f"{name}-archive"

@@ -14,11 +14,12 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
 from backstay.cli.output.terminal import painted, wants_colours
 from backstay.errors import ExitStatus
-from backstay.lab.demo import BACK_UP, CHANGES_PAGE, STORY, TO_TRY, SampleCluster, command_of, sample_cluster
+from backstay.lab.demo import BACK_UP, NAMESPACES, STORY, TO_TRY, SampleCluster, command_of, sample_cluster
 from backstay.lab.shell import FOREIGN
 
 _OPENING = (
-    "A sample cluster runs in a temporary directory. The commands are real; kubectl and the API server are stand-ins."
+    f"A sample cluster with {NAMESPACES} namespaces runs in a temporary directory. "
+    "The commands are real; kubectl and the API server are stand-ins."
 )
 _ENDING = """
 The sample cluster and its backups are removed. Next:
@@ -45,11 +46,7 @@ def command(call: Call, *, no_console: bool) -> int:
                 status = _open_console(call, cluster)
         else:
             call.show(
-                [
-                    {"command": line, "output": cluster.run(chapter, line)}
-                    for chapter in STORY
-                    for line in chapter.lines
-                ],
+                [{"command": line, "output": cluster.run(line)} for chapter in STORY for line in cluster.play(chapter)],
                 str,
             )
     if is_text:
@@ -61,9 +58,9 @@ def _tell(cluster: SampleCluster) -> None:
     _say(_OPENING)
     for number, chapter in enumerate(STORY, start=1):
         click.echo(painted(f"\n=== {number}. {chapter.title}", "yellow", wants_colours()))
-        for line in chapter.lines:
+        for line in cluster.play(chapter):
             click.echo(painted(f"\n$ {line}", "cyan", wants_colours()))
-            first_paragraph, _, _ = cluster.run(chapter, line).partition("\n\n")
+            first_paragraph, _, _ = cluster.run(line).partition("\n\n")
             # A pipe gets the details of a run, which a terminal would not show.
             _say(first_paragraph.splitlines()[0] if line == BACK_UP else first_paragraph)
 
@@ -74,7 +71,7 @@ def _open_console(call: Call, cluster: SampleCluster) -> int:
     _say("\nSee what was deleted, in your browser:")
     # The browser needs the user's display and home directory.
     desktop = {name: value for name, value in call.environment.items() if not name.startswith(FOREIGN)}
-    words = [*command_of("backstay console"), "--page", CHANGES_PAGE]
+    words = [*command_of("backstay console"), "--page", cluster.page_of_deletion()]
     with subprocess.Popen(words, cwd=cluster.directory, env=desktop | cluster.environment) as console:
         try:
             return console.wait()

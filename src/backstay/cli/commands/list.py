@@ -14,7 +14,6 @@ from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import (
     SEALED,
     Verified,
-    all_tags,
     point_plain,
     say_other_clusters,
     say_shared_names,
@@ -31,7 +30,7 @@ from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts, without_lost_history
 from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.notes.tags import read_tags, tags_by_point
+from backstay.repository.notes.tags import all_tags, read_tags, tags_by_point
 from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks

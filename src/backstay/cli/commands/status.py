@@ -14,6 +14,7 @@ from backstay.backups.agent.status_summary import worst_first
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.backups import time_plain
+from backstay.cli.output.deletions import summary_plain
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.repository_status import repository_statuses
@@ -117,6 +118,7 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         "copies": [_copy_plain(copy) for copy in cluster.copies],
         "findings": findings_plain(cluster.findings),
         "etcd": None if cluster.etcd is None else _etcd_plain(cluster.etcd),
+        "deletions": summary_plain(cluster.deletions),
         "has_alert": cluster.has_alert,
         "undelivered_alerts": [
             {"receiver": one.receiver, "time": time_plain(one.time), "why": one.why} for one in cluster.undelivered

@@ -15,7 +15,7 @@ from backstay.cli.output.times import day, moment
 from backstay.cli.output.times import time_plain as time_plain
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.points.extra_backups import EXTRA_TAG
+from backstay.repository.notes.tags import all_tags
 from backstay.repository.points.name_conflicts import NAME_SHARED, name_conflicts
 from backstay.repository.repository import Repository
 from backstay.text.plural import counted
@@ -84,12 +84,6 @@ def point_plain(
         "source": dict(facts.source),
         "tags": list(all_tags(manifest, facts, tags)),
     }
-
-
-def all_tags(manifest: Manifest, facts: PointFacts | None, given: Sequence[str]) -> tuple[str, ...]:
-    """The tags that a backup was made with, if they can be decrypted, and the tags that `backstay tag` added (`given`)."""
-    kind = [EXTRA_TAG] if manifest.public.extra else []
-    return tuple(dict.fromkeys((*kind, *(facts.tags if facts is not None else ()), *given)))
 
 
 def verified_plain(verified: Verified) -> dict[str, Plain] | None:

@@ -19,6 +19,7 @@ from backstay.backups.agent.status_summary import (
     worst_first,
 )
 from backstay.cli.output.backups import level_text
+from backstay.cli.output.deletions import deletions_text, largest_deletions
 from backstay.cli.output.events import event_text
 from backstay.cli.output.findings import findings_table
 from backstay.cli.output.line_wrap import is_screen, paragraph
@@ -44,7 +45,8 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
         silent = [cluster.label for cluster in ordered if cluster.has_alert is False and cluster.retired is None]
         of_alerts = [f"Alerts of {counted(len(silent), 'cluster')}: {NO_ALERT}"] if silent else []
         of_alerts += dict.fromkeys(line for cluster in ordered for line in _undelivered_lines(cluster))
-        return "\n\n".join((_overview(ordered), *(paragraph(printable(line)) for line in (*of_etcd, *of_alerts))))
+        lines = (*of_etcd, *largest_deletions(ordered), *of_alerts)
+        return "\n\n".join((_overview(ordered), *(paragraph(printable(line)) for line in lines)))
     return "\n\n".join(_cluster_text(cluster, verbose=verbose) for cluster in ordered) or "No backups yet."
 
 
@@ -95,8 +97,9 @@ def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
 def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     problems = one_per_event(cluster.troubles)
     ended = [event for event in cluster.events if event.is_over and event.is_news(cluster.now)]
+    verdicts = "\n\n".join(filter(None, _verdicts(cluster, problems)))
     parts = [
-        *_verdicts(cluster, problems),
+        f"{verdicts}\n{deletions_text(cluster, verbose=verbose)}".rstrip(),
         *(event_text(event, cluster.now) for event in ended),
         pairs(list(_facts(cluster))),
         columns(_HEADER, [_row(copy, verbose=verbose) for copy in cluster.copies]),

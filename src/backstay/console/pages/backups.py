@@ -15,6 +15,7 @@ from backstay.backups.agent.status_summary import headline, needs_attention, ove
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Drop, failed_ids, is_only_newest_readable, largest_drop, proof, verdict
 from backstay.console.charts import Label, Timeline, marks, percent, timeline
+from backstay.console.deletion_notices import largest_deletions
 from backstay.console.glance import backups_tone, etcd_verdict, notice, undelivered_notices
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Output, Page, Words
@@ -115,6 +116,7 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
     """The values of the template. The table has the backups before the backup `before`, or the newest if `before` is empty."""
     (backups, status), now = site.overview(dataset), site.clock.now()
     events = [event for event in status.events if event.is_news(now)] if status is not None else []
+    deletions = largest_deletions(site, dataset, status)
     if status is not None:  # each event stands on the page once
         status = replace(
             status, findings=tuple(one for one in status.findings if not any(one in event.kept for event in events))
@@ -127,7 +129,11 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
     rows = _rows(backups[max(0, end - ROWS - 1) : end])[-ROWS:][::-1]
     rows = [row._replace(gap=gaps.get(row.backup.time)) for row in rows]
     return {
-        "notices": [*(notice(event, backups, now) for event in events), *undelivered_notices(status)],
+        "notices": [
+            *(notice(event, backups, now) for event in events),
+            *deletions,
+            *undelivered_notices(status),
+        ],
         "heading": said.sentence,
         "tone": backups_tone(status, said),
         "etcd": etcd_verdict(site.members_behind(dataset, status), status),

@@ -6,8 +6,11 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from backstay.backups.deletions.summary import ListedDeletion
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import is_only_newest_readable, largest_drop
+from backstay.console.deletion_notices import deletion_notice, reaches_etcd
+from backstay.console.glance import Notice
 from backstay.console.object_versions import Field, field_of
 from backstay.console.pages import change_list, changed_keys
 from backstay.console.pages.change_list import Entry, target_of, wanted_change
@@ -111,6 +114,8 @@ class Row(NamedTuple):
 
 def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/changes?from=...&to=...`."""
+    if not visit.given("from") and (answer := _without_key(visit)) is not None:
+        return answer
     first, last = _moments(visit)
     wanted = visit.given("ns")
     where = ("-n", wanted) if wanted else ()
@@ -119,7 +124,7 @@ def page(visit: Visit) -> Answer:
         if form == "yaml":
             return Output(_export(visit, first, last, where), "manifests", "lost.yaml")
         return Output(words, form, f"changes.{form}")
-    lacks_key = last.is_running and is_only_newest_readable(visit.site.backups(visit.dataset))
+    lacks_key = last.is_running and any(backup.keys is None for backup in visit.site.backups(visit.dataset))
     with visit.states(first, last) as (before, after):
         if lacks_key:
             visit.remarks += (
@@ -155,11 +160,21 @@ def page(visit: Visit) -> Answer:
     others = [difference for difference in found.differences if not _is_gone(difference, focus)]
     # Without --at, the restore also finds the changes between the backup and the deletion.
     is_last_accident = (
-        focus in found.namespaces and first.backup is not None and (last.is_running or bool(first.backup.holds))
+        focus in found.namespaces
+        and not first.revision
+        and first.backup is not None
+        and (last.is_running or bool(first.backup.holds))
     )
     heading, details = _OTHER_CLUSTER if doubt else _heading(found, wanted, first, last)
+    listed = _listed_deletions(visit) if last.is_running and not doubt else []
+    earlier = [one for one in listed if one.deletion.name not in found.namespaces]
+    if earlier:
+        heading = _heading_of_week(listed)
+    elif first.backup is not None and not doubt and not found.counts[Change.DELETED]:
+        heading += f" since {moment(first.backup.time)} UTC" if last.is_running else " between these two states"
     return visit.page(
-        "changes.html", heading, **frame, heading=heading, details=details, found=found, is_other_cluster=bool(doubt),
+        "changes.html", heading, **frame, notices=_notices(visit, earlier),
+        heading=heading, details=details, found=found, is_other_cluster=bool(doubt),
         counts={change.value: found.counts[change] for change in Change},
         focus=focus, groups=_groups(visit, gone, focus), gone=len(gone),
         rollouts=found.rollout_revisions[focus] if focus else found.rollout_revisions.total(),
@@ -168,6 +183,35 @@ def page(visit: Visit) -> Answer:
         brief=found.short_lived[:MOST_ROWS], there=[volume for volume in found.volumes if volume.fate is not Fate.DELETED],
         restore=objects_back(visit, focus, Moment() if is_last_accident else first),
     )  # fmt: skip
+
+
+def _listed_deletions(visit: Visit) -> Sequence[ListedDeletion]:
+    """The namespaces and definitions that are gone. A comparison with a later backup does not show them."""
+    status = visit.site.status_of(visit.dataset)
+    if status is None or status.deletions is None:
+        return ()
+    return status.deletions.within(visit.given("ns") or None).listed
+
+
+def _notices(visit: Visit, listed: Sequence[ListedDeletion]) -> list[Notice]:
+    return [deletion_notice(visit.site, visit.dataset, one, visit.site.clock.now()) for one in listed[:MOST_ROWS]]
+
+
+def _heading_of_week(listed: Sequence[ListedDeletion]) -> str:
+    subject = listed[0].subject.capitalize()
+    return f"{subject} and {len(listed) - 1} more were deleted" if listed[1:] else f"{subject} was deleted"
+
+
+def _without_key(visit: Visit) -> Answer | None:
+    """The page for a host that knows of deletions, but can read no backup."""
+    if any(backup.keys is not None for backup in visit.site.backups(visit.dataset)):
+        return None
+    if not (listed := _listed_deletions(visit)):
+        return None
+    details = "Single objects were not compared. For that, start the console with --identity FILE."
+    return visit.page(
+        "deletions.html", _heading_of_week(listed), current="changes", details=details, notices=_notices(visit, listed)
+    )
 
 
 def _frame(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> dict[str, Any]:
@@ -247,15 +291,22 @@ def _last_write(change: ObjectChange) -> str:
 def _moments(visit: Visit) -> tuple[Moment, Moment]:
     """The two moments in the address. If the address has no moments, raises `RedirectRequired` with an address that has both.
 
-    In a repository, the first moment is then the backup before the largest recent loss of keys, or else the previous backup.
+    In a repository, the first moment is then the backup before the largest recent loss of keys, or else the previous backup. The
+    last one is the running etcd, if this host reaches it.
     """
     if visit.given("from") or visit.given("to") == LIVE:
         return visit.moment_of("from"), visit.moment_of("to")
     backups = visit.site.backups(visit.dataset)
     if visit.dataset.is_repository:
+        drop = largest_drop(backups, visit.site.clock.now())
+        readable = [backup for backup in backups if backup.keys is not None]
+        if readable and not visit.given("at") and reaches_etcd(visit.site.status_of(visit.dataset)):
+            regular = [backup for backup in readable if not backup.is_extra] or readable[:1]
+            candidates = [*regular[-2:], *([drop.before] if drop else [])]
+            begin = min(candidates, key=lambda backup: backup.time)
+            raise RedirectRequired(visit.here(**{"from": begin.at, "to": LIVE, "rev": None}))
         if len(backups) < 2:
             return visit.moment_of("to"), visit.moment_of("to")
-        drop = largest_drop(backups, visit.site.clock.now())
         until: Backup = visit.moment.backup or backups[-1]
         if drop is None and until == backups[-1] and is_only_newest_readable(backups):
             raise RedirectRequired(visit.here(**{"from": until.at, "to": LIVE, "at": None, "rev": None}))
@@ -345,6 +396,8 @@ def _row(visit: Visit, first: Moment, last: Moment, difference: Difference) -> R
 def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
     """The command that prints the same changes."""
     old = ("--at", first.at) if first.at else ("--revision", str(first.revision)) if first.revision else ()
+    if first.at and first.revision:
+        old = ("--at", f"{first.at}@{first.revision}")
     new = ("--to-revision", str(last.revision)) if last.revision and not last.at else ()
     return visit.complete(
         ("kube", "lost", "--from", visit.dataset.source, *old, "--to", _source_at(visit, last), *new, *where)

@@ -78,9 +78,11 @@ class ObjectStore:
     def delete(self, resource: Resource, name: str, namespace: str) -> None:
         """Delete an object, or a namespace with everything in it. Raises `Refused` if it does not exist."""
         where = namespace if resource.namespaced else ""
-        if self._find(resource, name, where) is None:
+        if (found := self._find(resource, name, where)) is None:
             raise Refused(f'Error from server (NotFound): {resource.group_resource} "{name}" not found')
         if resource.resource == "namespaces":
+            mark = {"metadata": {"deletionTimestamp": _timestamp()}, "status": {"phase": "Terminating"}}
+            self._write(resource, _merged(found, mark), name, where)
             for head in list(self.objects.heads()):
                 if head.identity.namespace == name:
                     self._client.kv.delete_range(head.key)
@@ -126,7 +128,7 @@ class ObjectStore:
             "name": name,
             **({"namespace": namespace} if namespace else {}),
             "uid": str(uuid.uuid4()),
-            "creationTimestamp": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",
+            "creationTimestamp": _timestamp(),
         }
         self._write(resource, {**wanted, "metadata": metadata}, name, namespace)
 
@@ -149,6 +151,10 @@ class ObjectStore:
         self, kind: type[BaseException] | None, problem: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.objects.source.close()
+
+
+def _timestamp() -> str:
+    return f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
 
 
 def _identity(found: JsonObject) -> dict[str, Any]:

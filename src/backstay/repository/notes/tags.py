@@ -18,12 +18,13 @@ from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.commit import put_once
-from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "tags/"
+EXTRA_TAG = "extra-backup"
 TEXT = re.compile(r"[A-Za-z_][A-Za-z0-9._+-]{0,62}")
 """The form of a tag. With `_RESERVED` it excludes everything that `--at` reads as an id, a time or a revision."""
 
@@ -101,6 +102,12 @@ def tags_by_point(tags: Sequence[Tag]) -> Mapping[str, tuple[str, ...]]:
         for point in tag.points:
             found.setdefault(point, {})[tag.text] = None
     return {point: tuple(words) for point, words in found.items()}
+
+
+def all_tags(manifest: Manifest, facts: PointFacts | None, given: Sequence[str]) -> tuple[str, ...]:
+    """The tags that a backup was made with, if they can be decrypted, and the tags that `backstay tag` added (`given`)."""
+    kind = [EXTRA_TAG] if manifest.public.extra else []
+    return tuple(dict.fromkeys((*kind, *(facts.tags if facts is not None else ()), *given)))
 
 
 def _decode(fields: Fields, by: str) -> Tag:

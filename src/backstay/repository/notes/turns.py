@@ -2,6 +2,8 @@
 
 turns/<cluster>/hosts/<key>-20261125020003          a heartbeat of one host
 turns/<cluster>/claims/20261124020001-<lineage>-0   the first claim of the backup that follows the one of this time
+turns/<cluster>/claims/20261124140731-extra-0       the same for an extra backup
+turns/<cluster>/notices/4711                        the claim of the notice about what etcd had created at this revision
 """
 
 from __future__ import annotations
@@ -10,7 +12,7 @@ import contextlib
 import hashlib
 import re
 from collections.abc import Iterable, Mapping
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, sign_document
@@ -21,6 +23,7 @@ from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "turns/"
 _KEPT_CLAIMS = 8
+_NOTICES_KEPT = timedelta(days=30)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +51,7 @@ class TurnNotes:
         self._repository = repository
         self._hosts = f"{PREFIX}{_short_hash(cluster)}/hosts/"
         self._claims = f"{PREFIX}{_short_hash(cluster)}/claims/"
+        self._notices = f"{PREFIX}{_short_hash(cluster)}/notices/"
 
     def read_heartbeats(self) -> Mapping[str, Heartbeat]:
         """The newest heartbeat of each trusted host, by its label."""
@@ -69,7 +73,18 @@ class TurnNotes:
 
     def claim(self, lineage: str, after: datetime, number: int, now: datetime, key: SigningKey) -> Claim | None:
         """Claim the backup that follows the one of the time `after`. Returns the valid claim of a host that was faster, if any."""
-        name = f"{self._claims}{_stamp(after)}-{lineage}-{number}"
+        return self._claim(f"{self._claims}{_stamp(after)}-{lineage}-{number}", now, key)
+
+    def claim_notice(self, create_revision: int, noticed: datetime, key: SigningKey) -> Claim | None:
+        """Claim the notice about a deleted namespace, whose name the storage must not learn. Returns as `claim` does."""
+        return self._claim(f"{self._notices}{create_revision}", noticed, key)
+
+    def prune_notices(self, now: datetime) -> None:
+        """Delete the claims of old notices."""
+        stored = self._repository.store.list(self._notices)
+        self._delete(blob.name for blob in stored if now - blob.modified > _NOTICES_KEPT)
+
+    def _claim(self, name: str, now: datetime, key: SigningKey) -> Claim | None:
         try:
             self._repository.store.put(name, self._signed("claim", {"time": time_text(now)}, key))
         except errors.BlobExists:

@@ -9,10 +9,8 @@ from collections.abc import Sequence
 
 from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.tags import read_tags
+from backstay.repository.notes.tags import EXTRA_TAG, read_tags
 from backstay.repository.repository import Repository
-
-EXTRA_TAG = "extra-backup"
 
 
 def extra_backups(repository: Repository, points: Sequence[Manifest]) -> frozenset[str]:

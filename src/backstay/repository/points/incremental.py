@@ -7,9 +7,10 @@ the merged run is equivalent to the original runs.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from datetime import datetime, timedelta
 
-from backstay.crypto.object_encryption import EpochKey
+from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
 from backstay.repository.lineage.commit import OvertakenError, read_following, require_seen
@@ -31,7 +32,9 @@ class BaseRule:
     max_ratio: float = 8.0
     """The largest size of the state runs since the last base, as a multiple of the size of that base."""
     is_readable: bool = False
-    """Whether the writer must be able to read the new point. It has only the key of today."""
+    """Whether the writer must be able to read the new point."""
+    kept_epochs: Collection[EpochId] = ()
+    """The earlier keys that the writer has too, and on which the new point may rest."""
     forced: str = ""
     """Why the caller wants a full backup in any case."""
 
@@ -83,14 +86,14 @@ def lost_run(repository: Repository, memory: WriterMemory) -> str:
     return ""
 
 
-def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | None) -> str:
-    """Why a writer that has only the key `epoch` could not read a point that continues the last one; empty if it could."""
+def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | None, kept: Collection[EpochId]) -> str:
+    """Why a writer with the keys `epoch` and `kept` could not read a point that continues the last one; else empty."""
     if epoch is None:
         return ""
     base_epoch = epoch_of_run(repository, memory.base)
     if base_epoch is None:
         return "the last full backup cannot be read"
-    return "" if base_epoch == epoch.id else "it is the first one with today's key"
+    return "" if base_epoch in (epoch.id, *kept) else "it is the first one with today's key"
 
 
 def newest_lineage(repository: Repository, cluster: str, cluster_id: str) -> str:

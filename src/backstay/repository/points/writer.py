@@ -91,7 +91,7 @@ def _back_up(
         swept = swept_since(repository, memory)
         reason = writer.rule.reason(memory, writer.now) or swept or lost_run(repository, memory)
         if not reason and writer.rule.is_readable:
-            reason = earlier_key(repository, memory, writer.epoch)
+            reason = earlier_key(repository, memory, writer.epoch, writer.rule.kept_epochs)
     since = head_number(repository, lineage) if memory is None or swept else memory.sequence
     if memory is None and since and draft.public.comparison is None:
         draft = replace(draft, public=draft.public._replace(comparison=NOT_COMPARED))

@@ -36,6 +36,7 @@ from backstay.config.parser import load
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
 from backstay.errors.known_values import current_shell, typed_in, with_known_values
+from backstay.resolve.deletions import deletion_summary
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
@@ -54,7 +55,8 @@ def configured_statuses(
     """The verdict on `cluster` in the configuration `files`, or on all their clusters if it is empty."""
 
     def status(configured: Cluster, wiring: Wiring) -> ClusterStatus:
-        return cluster_status(configured, promised_to(configured, scale), wiring)
+        verdict = cluster_status(configured, promised_to(configured, scale), wiring)
+        return replace(verdict, deletions=deletion_summary(configured, wiring.access))
 
     return for_each_cluster(files, cluster, access, reporter, status)
 

@@ -100,7 +100,7 @@ async def _serve(
     found = 0
 
     def address(token: str) -> str:
-        return f"http://127.0.0.1:{found}/{quote(page)}?token={quote(token)}"
+        return f"http://127.0.0.1:{found}/{page}{'&' if '?' in page else '?'}token={quote(token)}"
 
     def renewed(token: str) -> None:
         call.reporting.note(

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
 
+from backstay import errors
 from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.commands.kube.resource_arguments import compared, requests_of, warn_if_absent
-from backstay.cli.commands.kube.state_read import StateRead
+from backstay.cli.commands.kube.state_read import StateRead, restore_command
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import implied_source
@@ -21,12 +23,15 @@ from backstay.cli.output.tables import printable
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import Command, arguments, fragment, options
+from backstay.telemetry import SilentReporter
 from backstay.text.plural import counted
 
 if TYPE_CHECKING:
+    from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion
     from backstay.cli.output.json_yaml import Plain
     from backstay.kube.compare import Change
     from backstay.kube.export.lost import Lost, NotListed
+    from backstay.kube.objects import Objects
     from backstay.kube.objects.revision_times import Moments
     from backstay.kube.values import Identity
 
@@ -70,7 +75,7 @@ def lost(
     A Terminating object counts as deleted; one that controllers create, or a finished Job, only if you name it or its type. If
     --from is a repository and --to is `live`, the old state is the one before the latest
     deletion of objects, or before the latest change of an object that you name. etcd's own history is searched too. --at chooses
-    another old state.
+    another old state. Without --at, the namespaces and definitions that were deleted in the last seven days are listed too.
 
     The exit status is 3 if objects were deleted, changed, or created again
     with different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the given
@@ -80,6 +85,7 @@ def lost(
     """
     from backstay.cli.commands.kube.state_choice import StateFinder
     from backstay.cli.output import object_changes as render
+    from backstay.cli.output.deletions import summary_plain
     from backstay.kube.cluster_uid import why_other_cluster
     from backstay.kube.compare import Change
     from backstay.kube.export.deletion_times import deletions
@@ -94,12 +100,21 @@ def lost(
     found: list[tuple[bytes, list[str], dict[str, Plain]]] = []
     finder = StateFinder(call, kube, first)
     state = finder.as_typed()
+    of_week = None
     if last == _LIVE and to_revision is None and finder.has_choice:
         requests = requests_of(types)
         named = tuple((word, name) for word, name in requests if name)
         scope = Scope(requests=requests, namespace=namespace, overwritten=named)
         with replace(kube, sources=replace(finder.kube.sources, cluster="")).open(_LIVE, call.reporting, at="") as live:
-            state = finder.for_comparison(scope, present_in(live))
+            if not types:
+                of_week = _deletions_of_week(call, first, finder.kube, live, namespace)
+            try:
+                state = finder.for_comparison(scope, present_in(live))
+            except errors.KeyUnavailable as problem:
+                if of_week is None or not of_week.listed:
+                    raise
+                _show_without_key(call, of_week, problem)
+                return ExitStatus.WARNINGS
     first, kube = state.source, state.kube
     earlier = [str(obj.identity) for one in state.found.passed_over for obj in one.objects] if state.found else []
     at_second = str(to_revision) if to_revision else None
@@ -121,11 +136,15 @@ def lost(
             found.append((change.key, lines, {} if is_text else render.change_plain(safe)))
         with call.reporting.waiting("reading the history"):
             times = deletions(after, set(deleted))
-        is_absent = not counts and not earlier and warn_if_absent((before, after), resources, namespace, call.reporting)
+        others = [one for one in of_week.listed if one.deletion.key.encode() not in deleted] if of_week else []
+        is_absent = not (counts or earlier or others) and warn_if_absent(
+            (before, after), resources, namespace, call.reporting
+        )
     if call.output is Format.TABLE:
         for key, (title, *fields), _ in found:
             click.echo("\n".join([title + printable(_when(times.get(key))), *fields]), color=colours)
-        click.echo(_ending(answer, counts, restore))
+        if counts or not others:
+            click.echo(_ending(answer, counts, restore))
         if earlier:
             click.echo(f"{len(earlier)} deleted earlier, and still missing: see the warning")
         if deleted and not doubt:
@@ -136,6 +155,8 @@ def lost(
                     for line in _restoring(restore, later, namespace, types, deleted.values())
                 )
             )
+        if others:
+            click.echo(("\n" if counts else "") + _deletions_text(others, call))
     else:
         call.show(
             {
@@ -146,6 +167,7 @@ def lost(
                 "at": kube.sources.at,
                 "gap": state.gap,
                 "deleted_earlier": [*earlier],
+                "deletions": summary_plain(of_week),
                 "restored": answer.restored,
                 "by_itself": answer.by_itself,
                 "not_listed": [_not_listed_plain(entry) for entry in answer.not_listed],
@@ -153,12 +175,49 @@ def lost(
             },
             lambda: "",
         )
+    if of_week is not None and of_week.not_compared:
+        call.reporting.note(of_week.limit(call.now()))
     if doubt:
         call.reporting.warn(f"{doubt}. To choose an etcd, add --endpoints")
     if is_absent:
         return ExitStatus.USAGE
     is_lost = any(counts[kind] for kind in Change if kind is not Change.CREATED)
-    return ExitStatus.WARNINGS if is_lost or earlier else None
+    return ExitStatus.WARNINGS if is_lost or earlier or others else None
+
+
+def _deletions_of_week(
+    call: Call, source: str, kube: KubeSettings, live: Objects, namespace: str | None
+) -> DeletionSummary | None:
+    from backstay.resolve.point_in_time import opened_objects
+    from backstay.resolve.source_deletions import deletions_of
+
+    def open_backup(at: str) -> AbstractContextManager[Objects]:
+        return opened_objects(kube.sources, source, kube.settings(), SilentReporter(), at=at, keys=kube.store_keys)
+
+    with call.reporting.waiting("looking for deleted namespaces"):
+        summary = deletions_of(source, kube.sources, live, open_backup)
+    return None if summary is None else summary.within(namespace)
+
+
+def _show_without_key(call: Call, summary: DeletionSummary, problem: errors.BackstayError) -> None:
+    from backstay.cli.output.deletions import summary_plain
+
+    call.show(
+        {"deletions": summary_plain(summary), "not_compared": problem.what},
+        lambda: _deletions_text(summary.listed, call),
+    )
+    call.reporting.warn(
+        f"single objects were not compared: {problem.what}; add --identity, also to restore", code=problem.kind.code
+    )
+
+
+def _deletions_text(listed: Sequence[ListedDeletion], call: Call) -> str:
+    from backstay.cli.output.deletions import deletion_lines
+
+    def with_typed_options(one: ListedDeletion) -> Command:
+        return fragment("{}{}", restore_command(one.source, "", needs_etcd=True), one.choice)
+
+    return "\n".join(deletion_lines(listed, call.now(), with_typed_options))
 
 
 def _when(deleted: Moments | None) -> str:
@@ -181,7 +240,10 @@ def _restoring(
     if types:
         return [fragment("{} {}{}", line, arguments(types), place)]
     nodes = [identity for identity in deleted if identity.group_resource == "nodes"]
-    commands = [_naming(line, nodes)] if nodes else []  # a restore leaves out each Node that nobody names
+    if nodes and len(deleted) <= _MOST_NAMED:  # a restore leaves out each Node that nobody names
+        names = ("/".join(filter(None, (one.group_resource, one.namespace, one.name))) for one in deleted)
+        return [fragment("{} {}", line, arguments(names))]
+    commands = [_naming(line, nodes)] if nodes else []
     if len(nodes) < len(deleted):
         commands.append(fragment("{}{}", line, place))
     return commands
@@ -217,6 +279,8 @@ def _ending(answer: Lost, counts: Counter[Change], restore: Command) -> str:
         rows = [(volume.name, volume.claim, volume.policy, volume.where, str(volume.fate)) for volume in answer.volumes]
         lines += ["", columns(("VOLUME", "CLAIM", "POLICY", "WHERE", "DATA"), rows), ""]
     lines.append(render.summary(counts))
+    if rollouts := answer.rollout_revisions.total():
+        lines.append(f"a restore also brings back {counted(rollouts, 'rollout revision')} of their workloads")
     if answer.restored:
         lines.append(f"{answer.restored} deleted and created again with the same content")
     gone = [entry for entry in answer.not_listed if not entry.comes_back]

@@ -124,6 +124,7 @@ def command(
     was marked a day ago. If backstay.toml sets `archive`, it stores every change within seconds, unless --once is given. With
     --identity it makes no backups: it tests existing ones, merges their files to save space, and deletes expired ones.
 
+    If a namespace or a CustomResourceDefinition was deleted, an extra backup saves its last state for seven days.
     Every five minutes, it also looks at etcd itself, and sends an alert if a disk fills, for example.
 
     The exit status is 3 when only some repositories got their backup, 8 when none did, 12 when etcd could not be read, and

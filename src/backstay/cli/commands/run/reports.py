@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 from backstay import errors
@@ -48,6 +49,8 @@ def show_result(call: Call, result: RunResult) -> None:
     if isinstance(report, AgentReport):
         data = agent_plain(report, result.restored)
         text = agent_text(report, result.restored, every_repository=call.reporting.shows_rows)
+        if report.extra:
+            text = f"{text}\n{_extra_text(report)}" if report.due else _extra_text(report)
     else:
         data = maintenance_plain(report)
         text = maintenance_text(report)
@@ -62,6 +65,7 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
     return {
         "now": time_plain(plan.now),
         "due": bool(plan.due),
+        **({"extra_backup": True} if plan.is_extra_due else {}),
         "next_run": time_plain(plan.next_start),
         "copies": [
             {
@@ -80,6 +84,8 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
 def plan_text(plan: AgentPlan) -> str:
     """The plan of a run for people."""
     head = f"Would save now: {', '.join(plan.due)}" if plan.due else f"Nothing is due before {moment(plan.next_start)}"
+    if plan.is_extra_due:
+        head += ", and an extra backup after a deletion" if plan.due else ", except an extra backup after a deletion"
     rows = [(name, time_cell(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
     problems = [f"{name} does not answer: {problem}" for name, problem in plan.unreachable.items()]
     return "\n".join(
@@ -92,6 +98,7 @@ def agent_plain(report: AgentReport, restored: RestoredPoint | None = None) -> d
     failure = report.source_failure
     return {
         **({} if restored is None else {"restored": _restored_plain(restored)}),
+        **({"extra_backup": [_outcome_plain(outcome) for outcome in report.extra]} if report.extra else {}),
         **({"turn_of": report.turn_of} if report.turn_of else {}),
         "cluster": report.cluster,
         "started": time_plain(report.started),
@@ -243,9 +250,26 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
         lines += [f"    {found}" for found in _own_warnings(outcome)]
         if outcome.check_failure is not None:
             lines.append(f"    saved, but not verified, and no old one marked: {outcome.check_failure}")
-    events = find_events(found for outcome in report.outcomes for found in outcome.findings)
-    lines += [event_text(event, report.started) for event in events if event.is_news(report.started)]
+    lines += _event_lines(report.outcomes, report.started)
     return "\n".join(lines)
+
+
+def _extra_text(report: AgentReport) -> str:
+    saved = dict.fromkeys(outcome.name for outcome in report.extra if outcome.stored is not None)
+    result = f"was saved to {' and '.join(saved)}" if saved else "has failed"
+    lines = [f"{report.cluster}: after a deletion, an extra backup {result}"]
+    for outcome in report.extra:
+        if outcome.failure is not None:
+            lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
+        lines += [f"  {outcome.name}: {finding}" for finding in _own_warnings(outcome)]
+    if not report.due:
+        lines += _event_lines(report.extra, report.started)
+    return "\n".join(lines)
+
+
+def _event_lines(outcomes: Sequence[CopyOutcome], now: datetime) -> list[str]:
+    events = find_events(found for outcome in outcomes for found in outcome.findings)
+    return [event_text(event, now) for event in events if event.is_news(now)]
 
 
 def maintenance_plain(report: MaintenanceReport) -> dict[str, Plain]:

@@ -1,0 +1,228 @@
+"""Saves the state before a deletion with an extra backup, once for all hosts (decision 0099).
+
+    archive   a running archive has the state already
+    ask       so may the extra backup of another host, or of `kube restore`
+    bound     give up the deletions whose allowance is used
+    claim     leave the backup to a host that has begun it, until the next run
+    store     read the cluster once, for all repositories; a plain copy is a whole snapshot, so it only stands in for them
+
+The journal of runs learns nothing of this, so no scheduled backup moves.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from backstay import errors
+from backstay.backups.agent.deletion_claims import claim_extra_backup, claim_notices
+from backstay.backups.agent.destination import ExtraBackup, Stored
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.plain_destination import OpenPlainCopy, PlainCopy
+from backstay.backups.agent.repository_destination import OpenRepositoryCopy, RepositoryCopy
+from backstay.backups.agent.scheduler import CopyOutcome
+from backstay.backups.agent.status import ARCHIVE_PAUSE
+from backstay.backups.deletions.log import Deletion, SavedState, as_time
+from backstay.backups.deletions.look import DeletionWatch
+from backstay.policy.deletions import is_within_allowance, of_last_day
+from backstay.policy.retention.policy import DAY, EXTRA_KEPT
+from backstay.runtime.clock import Clock
+from backstay.runtime.workers import Workers, outcome
+from backstay.telemetry.log import describe_failure
+
+if TYPE_CHECKING:
+    from backstay.backups.create.live_snapshot import ReadCluster
+
+_log = logging.getLogger(__name__)
+Result = TypeVar("Result")
+
+_PATIENCE = timedelta(seconds=100)
+"""How long a host waits for another one, or for the archive. With a look every two minutes, etcd then still has the history."""
+_SAME_LOOK = timedelta(seconds=10)
+"""The timers of all hosts start together. A backup that began so soon after this host's look has read the same history."""
+_MOST_ATTEMPTS = 3
+
+
+def unsaved_deletions(watch: DeletionWatch, now: datetime) -> list[Deletion]:
+    """The deletions for which an extra backup is due, as far as this host knows."""
+    log = watch.log
+    made = list(map(as_time, log.extra_backups))
+    waiting = (deletion for deletion in log.deletions if deletion.needs_backup and not deletion.is_compacted)
+    return [one for one in waiting if one.attempts < _MOST_ATTEMPTS and is_within_allowance(log.age_of(one), made, now)]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExtraBackups:
+    """The extra backups of one run. `locations` has those of the `copies` by name."""
+
+    watch: DeletionWatch
+    promised: Promised
+    copies: Mapping[str, RepositoryCopy | PlainCopy]
+    locations: Mapping[str, str]
+    open_source: Callable[[], AbstractContextManager[ReadCluster]]
+    clock: Clock
+    workers: Workers
+
+    def save(self) -> tuple[CopyOutcome, ...]:
+        """Save what the deletions of `watch` need, and note where it is. Returns the results of a backup, if one was tried."""
+        self._give_up(deletion for deletion in self._waiting if not deletion.was_backed_up)  # without a request
+        if not self._waiting or (self.promised.has_archive and self._leave_to_archive()):
+            return ()
+        answers = self._ask_copies()
+        found = {name: answer for name, answer in answers.items() if isinstance(answer, list)}
+        self._give_up(self._waiting)
+        if not self._waiting or self._leave_to_other_host(found):
+            return ()
+        self.watch.update([replace(deletion, attempts=deletion.attempts + 1) for deletion in self._waiting])
+        results = self._back_up(list(found)) if found else answers
+        return tuple(_outcome_of(name, result) for name, result in results.items())
+
+    def claim_notices(self, deletions: Sequence[Deletion]) -> list[Deletion]:
+        """The `deletions` about which this host has to tell. In doubt, two notices are better than none."""
+        noticed = {deletion.create_revision: as_time(deletion.noticed) for deletion in deletions}
+        for copy in self._repositories:
+            claim = partial(claim_notices, noticed=noticed, now=self.clock.now())
+            of_others = self._ask_repository(copy, claim) or set()
+            noticed = {revision: time for revision, time in noticed.items() if revision not in of_others}
+        return [deletion for deletion in deletions if deletion.create_revision in noticed]
+
+    @property
+    def _waiting(self) -> list[Deletion]:
+        return [deletion for deletion in self.watch.log.deletions if deletion.needs_backup]
+
+    @property
+    def _repositories(self) -> list[RepositoryCopy]:
+        return [copy for copy in self.copies.values() if isinstance(copy, RepositoryCopy)]
+
+    def _give_up(self, deletions: Iterable[Deletion]) -> None:
+        """End the wait of `deletions`, unless a backup is due. That one would save them all."""
+        if not unsaved_deletions(self.watch, self.clock.now()):
+            self.watch.update([replace(deletion, needs_backup=False) for deletion in deletions])
+
+    def _leave_to_archive(self) -> bool:
+        """Note what an archive has. Returns whether it has everything, or will within seconds."""
+        now = self.clock.now()
+        for copy in self._repositories:
+            end = self._ask_repository(copy, _end_of_archive)
+            if end is None or abs(now - end) > ARCHIVE_PAUSE:
+                continue
+            saved = SavedState(source=copy.name, until=(now + copy.retention.all_within).timestamp())
+            self._note_saved((one for one in self._waiting if end.timestamp() > (one.time or one.noticed) + 1), saved)
+            return all(now - as_time(deletion.time or deletion.noticed) < _PATIENCE for deletion in self._waiting)
+        return False
+
+    def _ask_copies(self) -> Mapping[str, list[ExtraBackup] | errors.BackstayError]:
+        """The last day's extra backups in each copy. Notes the deletions that they have saved."""
+        assert self.watch.inventory is not None
+        since = max(self.clock.now() - DAY, as_time(int(self.watch.inventory.since)))
+        answers = self._in_each(self.copies, lambda opened: opened.extra_backups(since), self.promised.reach)
+        for name, backups in answers.items():
+            if isinstance(backups, errors.BackstayError):
+                continue
+            for backup in backups:
+                self._count(backup.time)
+                self._note_saved(
+                    (one for one in self._waiting if _has_state(one, backup)), self._state_in(name, backup)
+                )
+        return answers
+
+    def _leave_to_other_host(self, found: Mapping[str, Sequence[ExtraBackup]]) -> bool:
+        now = self.clock.now()
+        midnight = now.replace(hour=0, minute=0, second=0, microsecond=0)
+        for copy in (copy for copy in self._repositories if copy.name in found):
+            after = max([midnight, *(backup.time for backup in found[copy.name])])
+            claim = partial(claim_extra_backup, after=after, now=now, patience=_PATIENCE)
+            if host := self._ask_repository(copy, claim):
+                _log.info("%s makes the extra backup", host)
+                return True
+        return False
+
+    def _back_up(self, names: Sequence[str]) -> Mapping[str, Stored | errors.BackstayError]:
+        taken = self.clock.now()
+        # An attempt counts before it begins, so that one which kills the run is not repeated for ever.
+        self._count(taken)
+        with suppress(errors.BackstayError):  # a full disk must not prevent the backup; the end of the run reports it
+            self.watch.store()
+        results = outcome(lambda: self._read_and_store(names, taken))
+        return dict.fromkeys(names, results) if isinstance(results, errors.BackstayError) else results
+
+    def _read_and_store(self, names: Sequence[str], taken: datetime) -> dict[str, Stored | errors.BackstayError]:
+        repositories = [copy.name for copy in self._repositories if copy.name in names]
+        plain = [name for name in names if name not in repositories]
+        results: dict[str, Stored | errors.BackstayError] = {}
+        with self.open_source() as source:
+            for group in (repositories, plain):
+                if not any(isinstance(result, Stored) for result in results.values()):
+                    results |= self._in_each(
+                        group, lambda opened: opened.store(source, taken, is_extra=True), self.promised.copy_timeout
+                    )
+        history = range(source.saved.compact_revision, source.saved.revision + 1)
+        for name, stored in results.items():
+            if isinstance(stored, Stored):
+                backup = ExtraBackup(name=stored.point, time=taken, revision=source.saved.revision)
+                self._note_saved(
+                    (one for one in self._waiting if one.revision_to_save in history), self._state_in(name, backup)
+                )
+        return results
+
+    def _count(self, backup: datetime) -> None:
+        """Copies of one backup count once, although the name of a plain file has only whole seconds."""
+        times = of_last_day(
+            [*map(as_time, self.watch.log.extra_backups), backup.replace(microsecond=0)], self.clock.now()
+        )
+        self.watch.log = replace(self.watch.log, extra_backups=tuple(time.timestamp() for time in times))
+
+    def _note_saved(self, deletions: Iterable[Deletion], saved: SavedState) -> None:
+        self.watch.update(
+            [replace(deletion, needs_backup=False, saved=deletion.saved or saved) for deletion in deletions]
+        )
+
+    def _state_in(self, name: str, backup: ExtraBackup) -> SavedState:
+        until = (backup.time + EXTRA_KEPT).timestamp()
+        if isinstance(self.copies[name], RepositoryCopy):
+            return SavedState(source=name, until=until, backup=backup.name, host=backup.host)
+        folder, mark, query = self.locations[name].partition("?")
+        return SavedState(source=f"{folder.rstrip('/')}/{backup.name}{mark}{query}", until=until, is_file=True)
+
+    def _in_each(
+        self, names: Iterable[str], work: Callable[[OpenRepositoryCopy | OpenPlainCopy], Result], timeout: timedelta
+    ) -> Mapping[str, Result | errors.BackstayError]:
+        def job(name: str) -> Result:
+            with self.copies[name].open() as opened:
+                return work(opened)
+
+        jobs = {name: partial(job, name) for name in names}
+        results = self.workers.work(jobs, timeout.total_seconds())
+        return {name: results[name] for name in jobs}
+
+    def _ask_repository(self, copy: RepositoryCopy, ask: Callable[[RepositoryCopy], Result]) -> Result | None:
+        """None if it does not answer in time."""
+        answer = self.workers.work({copy.name: partial(ask, copy)}, self.promised.reach.total_seconds())[copy.name]
+        if isinstance(answer, errors.BackstayError):
+            _log.info("%s has not answered: %s", copy.name, describe_failure(answer))
+            return None
+        return answer
+
+
+def _end_of_archive(copy: RepositoryCopy) -> datetime | None:
+    with copy.open() as opened:
+        return opened.archived()
+
+
+def _has_state(deletion: Deletion, backup: ExtraBackup) -> bool:
+    """While etcd has the state to save, every later backup has it too. How far the history in a backup reaches is not public."""
+    if deletion.revision is None or backup.revision < (deletion.restored or deletion.revision + 1):
+        return False
+    return not deletion.is_compacted or backup.time < as_time(deletion.noticed) + _SAME_LOOK
+
+
+def _outcome_of(name: str, result: object) -> CopyOutcome:
+    if isinstance(result, Stored):
+        return CopyOutcome(name, stored=result)
+    assert isinstance(result, errors.BackstayError)
+    return CopyOutcome(name, failure=result)

@@ -1,0 +1,87 @@
+"""Finds the objects of a deleted namespace or definition: those that `kube restore` would create, as far as keys show that."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+
+from backstay.backups.deletions.log import Contents, Deletion
+from backstay.etcd.client import Client
+from backstay.etcd.messages.results import KeyValue
+from backstay.etcd.messages.transactions import prefix_end
+from backstay.formats.kubernetes_storage import has_controller
+from backstay.history.fingerprint import KeyTable, is_workload, key_hash, resource_of
+
+
+def contents_in_etcd(client: Client, deletion: Deletion, revision: int) -> Contents:
+    """The contents at a revision of etcd's history. Raises the errors of the client."""
+    resources = _resources(client, deletion, revision) if deletion.is_namespace else [_defined_resource(deletion)]
+    directories = {_directory(deletion, resource) for resource in resources if resource != "events"}
+    stored = _list(client, directories, revision)
+
+    def is_managed(key: bytes) -> bool:
+        workload = client.kv.get(key, revision=revision)
+        return workload is not None and has_controller(workload.value)
+
+    entries = ((one.key, one.create_revision, one.mod_revision, one.version, one.lease, None) for one in stored)
+    return contents_in(KeyTable.of(entries, is_managed), [deletion])[deletion.key]
+
+
+def contents_in(table: KeyTable, deletions: Collection[Deletion]) -> dict[str, Contents]:
+    """The contents among the keys of `table`, by the key of each deletion."""
+    by_namespace = {one.name: one for one in deletions if one.is_namespace}
+    by_resource = {_defined_resource(one): one for one in deletions if not one.is_namespace}
+    found: dict[str, list[tuple[int, str]]] = {deletion.key: [] for deletion in deletions}
+    for hashed, folder in table.followed_keys(with_rollouts=True):
+        if folder.resource == "services/endpoints":  # a controller creates them, although they name no owner
+            continue
+        for deletion in filter(None, (by_namespace.get(folder.namespace), by_resource.get(folder.resource))):
+            found[deletion.key].append((hashed, folder.resource))
+    return {
+        deletion.key: Contents(
+            objects=1 + len(found[deletion.key]),
+            directories=tuple(sorted({_directory(deletion, resource) for _, resource in found[deletion.key]})),
+            missing=tuple(hashed for hashed, resource in found[deletion.key] if not is_workload(resource)),
+        )
+        for deletion in deletions
+    }
+
+
+def still_missing(client: Client, contents: Contents, revision: int) -> Contents:
+    """`contents` without the keys that are back at `revision`. Raises the errors of the client."""
+    return contents.without({key_hash(stored.key) for stored in _list(client, contents.directories, revision)})
+
+
+def _resources(client: Client, deletion: Deletion, revision: int) -> Iterator[str]:
+    """The resources that have keys. It reads one key of each, and skips the others."""
+    start = _prefix(deletion).encode()
+    end = prefix_end(start)
+    while found := client.kv.range(start, range_end=end, revision=revision, limit=1, keys_only=True).items:
+        start = found[0].key + b"\0"
+        if resource := resource_of(found[0].key).decode():
+            yield resource
+            start = max(start, prefix_end(_resource_directory(deletion, resource).encode()))
+
+
+def _list(client: Client, directories: Iterable[str], revision: int) -> Iterator[KeyValue]:
+    for directory in sorted(directories):
+        for page in client.kv.range_pages(directory.encode(), revision=revision, keys_only=True):
+            yield from page.items
+
+
+def _defined_resource(deletion: Deletion) -> str:
+    """The objects of `widgets.example.com` are below `example.com/widgets`."""
+    plural, _, group = deletion.name.partition(".")
+    return f"{group}/{plural}"
+
+
+def _directory(deletion: Deletion, resource: str) -> str:
+    directory = _resource_directory(deletion, resource)
+    return f"{directory}{deletion.name}/" if deletion.is_namespace else directory
+
+
+def _resource_directory(deletion: Deletion, resource: str) -> str:
+    return _prefix(deletion) + ("services/specs/" if resource == "services" else f"{resource}/")
+
+
+def _prefix(deletion: Deletion) -> str:
+    return deletion.key[: deletion.key.index("/", 1) + 1]

@@ -1,0 +1,126 @@
+"""What a host remembers about deleted namespaces and definitions. Times are in seconds since 1970.
+
+It has their names, but only hashes of the keys of their objects, and no values. Nothing of it reaches a repository.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+
+from backstay.policy.deletions import ESTABLISHED
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Contents:
+    """The objects that only a restore brings back, with the namespace or definition itself."""
+
+    objects: int
+    directories: tuple[str, ...]
+    """The beginnings of their keys."""
+    missing: tuple[int, ...]
+    """The hashes of the keys that have not been back since. Workloads are left out: a finished Job never comes back."""
+
+    def without(self, back: Collection[int]) -> Contents:
+        """These contents, after the keys with the hashes in `back` have returned."""
+        return replace(self, missing=tuple(hashed for hashed in self.missing if hashed not in back))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SavedState:
+    """Where the state before a deletion is, and `until` when."""
+
+    source: str
+    """The repository or plain file, as `kube restore` takes it."""
+    until: float
+    backup: str = ""
+    """The id of the extra backup in a repository; empty for the archive and for a plain file."""
+    is_file: bool = False
+    host: str = ""
+    """The host that has made the backup, if it is another one."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Deletion:
+    """The deletion of the namespace or definition with this `key` in etcd."""
+
+    key: str
+    create_revision: int
+    created: float
+    noticed: float
+    time: float | None = None
+    """When it began, if etcd's history has told that."""
+    revision: int | None = None
+    """The last revision before it; None if etcd had compacted that."""
+    was_backed_up: bool = False
+    """Whether a scheduled or manual backup had this name. Only then are people told."""
+    contents: Contents | None = None
+    exists_again: bool = False
+    restored: int | None = None
+    """The revision at which this host, which has saved it, first saw all of it again."""
+    needs_backup: bool = False
+    """Whether a run must still save the state before it, or the `restored` one, or find out that another host has."""
+    is_compacted: bool = False
+    """Whether etcd has forgotten that state since the deletion was noticed."""
+    attempts: int = 0
+    saved: SavedState | None = None
+    told: tuple[str, ...] = ()
+    """A digest of each receiver that has got the notice, from any host."""
+
+    @property
+    def name(self) -> str:
+        return self.key.rpartition("/")[2]
+
+    @property
+    def is_namespace(self) -> bool:
+        return self.key.endswith(f"/namespaces/{self.name}")
+
+    @property
+    def age(self) -> timedelta:
+        """How long it had existed."""
+        return timedelta(seconds=self.noticed - self.created)
+
+    @property
+    def is_back(self) -> bool:
+        """Whether it exists again with all its objects. An operator may have created only an empty one."""
+        return self.exists_again and self.contents is not None and not self.contents.missing
+
+    @property
+    def missing(self) -> int | None:
+        """How many of its objects are gone; None if that is unknown."""
+        if self.contents is None:
+            return None
+        return len(self.contents.missing) if self.exists_again else self.contents.objects
+
+    @property
+    def state(self) -> str:
+        """The state before it, as --at takes it; empty if no repository is known to have it."""
+        if self.saved is None or self.saved.is_file:
+            return ""
+        return f"{self.saved.backup}@{self.revision}" if self.saved.backup else str(self.revision)
+
+    @property
+    def revision_to_save(self) -> int | None:
+        return self.restored or self.revision
+
+    @property
+    def deserves_notice(self) -> bool:
+        return self.is_namespace and self.was_backed_up and self.age >= ESTABLISHED and not self.is_back
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeletionLog:
+    """The deletions, oldest first, and the times of the last day's extra backups, by any host, also of failed ones."""
+
+    deletions: tuple[Deletion, ...] = ()
+    extra_backups: tuple[float, ...] = ()
+
+    def age_of(self, deletion: Deletion) -> timedelta:
+        """The age that counts for the allowance. A namespace that was restored this week looks new, but is not."""
+        return max(other.age for other in self.deletions if other.key == deletion.key)
+
+
+def as_time(seconds: float) -> datetime:
+    """A time of the log."""
+    return datetime.fromtimestamp(seconds, UTC)

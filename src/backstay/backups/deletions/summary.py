@@ -1,0 +1,151 @@
+"""The one answer to "which namespaces and definitions were deleted?", in words and commands. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from backstay.backups.deletions.log import Deletion, as_time
+from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
+from backstay.history.events import Event
+from backstay.text.plural import counted
+from backstay.text.times import day_text, moment_text
+
+MOST_SHOWN = 3
+"""A screen about something else shows only the largest deletions."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedDeletion:
+    """A deletion that is not undone."""
+
+    deletion: Deletion
+    source: str
+    cluster: str
+    """Empty unless the command must name it."""
+    choice: Command
+    """The arguments of `kube restore` after its `source`, which choose the state and the objects."""
+
+    @property
+    def restore(self) -> Command:
+        """The command that brings it back."""
+        return suggest(
+            OWN,
+            "backstay kube restore {}{}{}",
+            self.source,
+            options("--cluster", filter(None, [self.cluster])),
+            self.choice,
+        )
+
+    @property
+    def subject(self) -> str:
+        """Such as `namespace production`."""
+        return f"{'namespace' if self.deletion.is_namespace else 'definition'} {self.deletion.name}"
+
+    @property
+    def what(self) -> str:
+        """Such as `namespace production (41 objects)`."""
+        contents = self.deletion.contents
+        return self.subject if contents is None else f"{self.subject} ({counted(contents.objects, 'object')})"
+
+    def when(self, now: datetime) -> str:
+        """Such as `today at 14:07 UTC`."""
+        time = as_time(self.deletion.time or self.deletion.noticed)
+        day = "today" if time.date() == now.date() else f"on {day_text(time, now)}"
+        verb = "noticed " if self.deletion.time is None else ""
+        return f"{verb}{day} at {time:%H:%M} UTC"
+
+    def details(self, now: datetime) -> str:
+        """The sentences about what is back, and where its data is."""
+        deletion = self.deletion
+        if not deletion.exists_again:
+            return self._protection(now)
+        lacking = (
+            "perhaps without its objects"
+            if deletion.missing is None
+            else f"but lacks {counted(deletion.missing, 'object')}"
+        )
+        return f"It exists again, {lacking}. {self._protection(now)}"
+
+    def _protection(self, now: datetime) -> str:
+        deletion = self.deletion
+        if deletion.saved is not None and now.timestamp() < deletion.saved.until:
+            return f"Its last state is kept until {day_text(as_time(deletion.saved.until), now)}."
+        if deletion.needs_backup and not deletion.is_compacted:
+            return "etcd keeps its last state for a few minutes; the next run saves it."
+        return "An earlier backup had it, perhaps without its last changes."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeletionSummary:
+    """The deletions of the last seven days, the largest first. `not_compared` says why there may be more."""
+
+    listed: tuple[ListedDeletion, ...]
+    since: datetime
+    """Earlier deletions are unknown, or forgotten."""
+    not_compared: str = ""
+
+    def besides(self, events: Sequence[Event]) -> list[ListedDeletion]:
+        """The deletions that no warning about a mass deletion names."""
+        named = {name for event in events for name in event.namespaces}
+        return [one for one in self.listed if one.deletion.name not in named]
+
+    def within(self, namespace: str | None) -> DeletionSummary:
+        """Only the deletion of `namespace`; all if it is None."""
+        listed = (one for one in self.listed if namespace in (None, one.deletion.name))
+        return replace(self, listed=tuple(listed))
+
+    def limit(self, now: datetime) -> str:
+        """The sentence that says what this answer covers."""
+        if self.not_compared:
+            return f"Deleted namespaces may be missing here: {self.not_compared}."
+        return f"Deleted namespaces and definitions are known since {moment_text(self.since, now)} UTC."
+
+
+def list_deletions(deletions: Sequence[Deletion], source: str, cluster: str) -> tuple[ListedDeletion, ...]:
+    """What a backup had and is still gone, the largest first. Of one name, only the deletion that has left the most missing.
+
+    `source` has the regular backups. `cluster` is empty unless commands must name it.
+    """
+    counts = Counter(deletion.key for deletion in deletions)
+    gone = (deletion for deletion in reversed(deletions) if deletion.was_backed_up and not deletion.is_back)
+    largest: dict[str, ListedDeletion] = {}
+    for deletion in sorted(gone, key=lambda one: -(one.missing or 0)):
+        saved = deletion.saved
+        listed = ListedDeletion(
+            deletion=deletion,
+            source=source if saved is None else saved.source,
+            cluster="" if saved is not None and saved.is_file else cluster,
+            choice=_choice(deletion, is_last=counts[deletion.key] == 1 and not deletion.exists_again),
+        )
+        largest.setdefault(deletion.key, listed)
+    return tuple(largest.values())
+
+
+def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> str:
+    """The text of the one notice about these deletions. `host` sends it."""
+    lines = []
+    for one in listed[:MOST_SHOWN]:
+        saved = one.deletion.saved
+        lines += [
+            f"Deleted: {one.what}, {one.when(now)}. {one.details(now)}",
+            advice("To bring it back, run on {}: `{}`", (saved and saved.host) or host, one.restore),
+        ]
+        if one.deletion.state and "--at" not in one.choice.option_names:
+            lines.append(advice("The state just before the deletion is `{}`.", fragment("--at {}", one.deletion.state)))
+    if others := listed[MOST_SHOWN:]:
+        lines.append(advice("`backstay status -v` shows {} more.", len(others)))
+    lines.append("On another host or day, add --identity with your secret key. If this was intended, do nothing.")
+    return "".join(f"{line}\n" for line in lines)
+
+
+def _choice(deletion: Deletion, *, is_last: bool) -> Command:
+    """A restore finds the last accident by itself, with all that belongs to it. An earlier one needs the name of its state."""
+    objects = fragment(" -n {}", deletion.name) if deletion.is_namespace else fragment(" {}", f"crd/{deletion.name}")
+    if deletion.saved is None or deletion.revision is None:
+        return objects
+    if deletion.saved.is_file:
+        return fragment("{} --revision {}", objects, deletion.revision)
+    return objects if is_last else fragment("{} --at {}", objects, deletion.state)

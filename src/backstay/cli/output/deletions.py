@@ -1,0 +1,75 @@
+"""Deleted namespaces and definitions, as `status` and `kube lost` print them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime
+from operator import attrgetter
+
+from backstay.backups.agent.status import ClusterStatus
+from backstay.backups.deletions.log import as_time
+from backstay.backups.deletions.summary import MOST_SHOWN, DeletionSummary, ListedDeletion
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.tables import printable
+from backstay.cli.output.times import time_plain
+from backstay.text.plural import counted
+
+
+def deletions_text(cluster: ClusterStatus, *, verbose: bool) -> str:
+    """The largest deletions, or with `verbose` all; empty if there are none, and etcd has answered."""
+    if (summary := cluster.deletions) is None:
+        return ""
+    listed = summary.besides(cluster.events)
+    shown = listed if verbose else listed[:MOST_SHOWN]
+    lines = list(deletion_lines(shown, cluster.now))
+    if hidden := len(listed) - len(shown):
+        lines.append(f"-v shows {counted(hidden, 'more deletion')}.")
+    if summary.not_compared:
+        lines.append(paragraph(printable(summary.limit(cluster.now))))
+    return "\n".join(lines)
+
+
+def largest_deletions(clusters: Sequence[ClusterStatus]) -> Iterator[str]:
+    """One line for each of several clusters that has deletions."""
+    for cluster in clusters:
+        if cluster.deletions is not None and cluster.deletions.listed:
+            largest, *others = cluster.deletions.listed
+            more = f", and {len(others)} more" if others else ""
+            yield f"{cluster.label}: DELETED: {largest.what}{more}"
+
+
+def deletion_lines(
+    listed: Sequence[ListedDeletion], now: datetime, command: Callable[[ListedDeletion], str] = attrgetter("restore")
+) -> Iterator[str]:
+    """Three lines for each. The command is never broken, so that it can be pasted."""
+    for one in listed:
+        yield paragraph(printable(f"DELETED: {one.what}, {one.when(now)}."))
+        yield paragraph(printable(f"  {one.details(now)}"))
+        yield printable(f"  Bring it back:  {command(one)}")
+
+
+def summary_plain(summary: DeletionSummary | None) -> Plain:
+    """The deletions for JSON and YAML; keys are stable. None means that they are unknown on this host."""
+    if summary is None:
+        return None
+    return {
+        "since": time_plain(summary.since),
+        "not_compared": summary.not_compared or None,
+        "listed": [_listed_plain(one) for one in summary.listed],
+    }
+
+
+def _listed_plain(listed: ListedDeletion) -> Plain:
+    deletion = listed.deletion
+    return {
+        "kind": "Namespace" if deletion.is_namespace else "CustomResourceDefinition",
+        "name": deletion.name,
+        "objects": None if deletion.contents is None else deletion.contents.objects,
+        "missing": deletion.missing,
+        "exists_again": deletion.exists_again,
+        "deleted": None if deletion.time is None else time_plain(as_time(deletion.time)),
+        "noticed": time_plain(as_time(deletion.noticed)),
+        "kept_until": None if deletion.saved is None else time_plain(as_time(deletion.saved.until)),
+        "restore": str(listed.restore),
+    }
