@@ -101,6 +101,19 @@ def test_three_hosts_save_once_and_tell_once_and_the_command_needs_no_key(
     assert hosts.alerts == [notice]
 
 
+def test_without_a_key_each_host_restores_only_what_it_has_saved_itself(hosts: TimerHosts, cluster: Namespaces) -> None:
+    set_up(hosts, cluster, names=THREE[:2])
+    for name, order in (("production", ("cp1", "cp2")), ("team-1", ("cp2", "cp1"))):
+        cluster.delete(name)
+        assert ["extra_backup" in hosts.timer(host) for host in order] == [True, False]
+        cluster.compact()
+    (notice,) = hosts.alerts
+    hosts.paste(notice["text"])
+    assert cluster.has(TODAY)
+    for host, name in (("cp1", "team-1"), ("cp2", "production")):  # an older state must not pass for the last one
+        assert "key-unavailable" in hosts.type("kube", "restore", "near", "-n", name, "--dry-run", host=host).err
+
+
 def test_days_later_all_give_one_answer_with_or_without_a_key(hosts: TimerHosts, cluster: Namespaces) -> None:
     set_up(hosts, cluster, keep_daily=2)
     cluster.delete("production")

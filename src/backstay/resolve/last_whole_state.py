@@ -11,7 +11,8 @@ the search goes on, and offers each earlier accident that has deleted another ve
 A scheduled or manual backup counts as a state that people have lived with. An extra backup does not: an accident has caused it, so
 it only supplies history.
 
-The search ends at the first backup that no available key decrypts (`repository.lineage.locked_backups`).
+The search ends at the first backup that no available key decrypts (`repository.lineage.locked_backups`). It skips a locked extra
+backup, which another host may have made for any namespace, but only to find the exact state before a deletion that the user names.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import cached_property, partial
-from itertools import chain, cycle, pairwise, takewhile
+from itertools import chain, cycle, dropwhile, pairwise, takewhile
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
@@ -68,7 +69,10 @@ class StateSearch:
         newest: State,
         read: Callable[[State], Objects],
         history: RecentHistory,
+        skipped: Sequence[Manifest] = (),
     ) -> None:
+        self._skipped = skipped
+        """The locked extra backups that `timeline` lacks."""
         self._history, self._recent = history, RecentLosses(history)
         self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
         self._extra = extra_backups(repository, timeline.points)
@@ -89,6 +93,8 @@ class StateSearch:
             raise self._key_needed(scope, beyond.unfinished) from None
         if not choice.likely.recent_source:
             self._unless_archive_is_locked(choice.likely)
+        if choice.accident is None or not choice.accident.is_named or choice.likely.gap is not None:
+            self._unless_skipped(choice.likely)
         return choice
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
@@ -97,6 +103,7 @@ class StateSearch:
             return self.choose(scope, present)
         newest = self._open(self._newest, scope)
         found = list(_up_to_horizon(accidents(self._after_newest_regular(newest, scope, present))))
+        self._unless_skipped(self.state_before(found[0]) if found else self._newest_readable())
         if not found:
             return StateChoice(likely=replace(self.newest(), gap=self._last_gap(newest)))
         passed_over = self._recent.passed_over(found, found[0].state_before, present, self._name_before)
@@ -149,6 +156,11 @@ class StateSearch:
         if (locked := self._timeline.locked_beyond(self._newest)) is not None:
             raise key_needed(self._repository, locked, "read the newest changes", at=state.at)
         return state
+
+    def _unless_skipped(self, state: WholeState) -> None:
+        """Raise `KEY_UNAVAILABLE` if a skipped backup may have a better state."""
+        if self._skipped and self._skipped[-1].time > state.backup_time:
+            raise key_needed(self._repository, self._skipped[-1], "read a later extra backup", at=state.at)
 
     def _key_needed(self, scope: Scope, unfinished: Accident | None) -> errors.BackstayError:
         if unfinished is not None:
@@ -462,6 +474,9 @@ def state_search(
         choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
         warn_of_breaks(repository, access, sources.cluster, reporter, with_deletions=False)
         timeline = Timeline(repository, points)
+        if skipped := _locked_extras(repository, timeline):
+            points = tuple(point for point in points if point not in skipped)
+            timeline = Timeline(repository, points)
         if timeline.is_locked(points[-1]):
             raise key_needed(repository, points[-1], "read the newest backup")
         newest, problem = timeline.newest()
@@ -477,7 +492,15 @@ def state_search(
                 opened = pins.enter_context(open_state(repository, state))  # closing only frees its cache
                 return open_objects(decrypted(opened, keys), settings)
 
-            yield StateSearch(repository, timeline, newest, read, history)
+            yield StateSearch(repository, timeline, newest, read, history, skipped)
+
+
+def _locked_extras(repository: Repository, timeline: Timeline) -> list[Manifest]:
+    """The locked ones among the extra backups at the end, after the first that can be read. An archive needs every backup."""
+    extra = extra_backups(repository, timeline.points)
+    last = list(takewhile(lambda point: point.id in extra, reversed(timeline.points)))
+    locked = list(filter(timeline.is_locked, dropwhile(timeline.is_locked, reversed(last))))
+    return [] if locked and timeline.has_archive else locked
 
 
 def _distinct(states: Iterable[WholeState]) -> tuple[WholeState, ...]:

@@ -134,7 +134,9 @@ def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> s
             advice("To bring it back, run on {}: `{}`", (saved and saved.host) or host, one.restore),
         ]
         if one.deletion.state and "--at" not in one.choice.option_names:
-            lines.append(advice("The state just before the deletion is `{}`.", fragment("--at {}", one.deletion.state)))
+            lines.append(
+                advice("If it asks for a key there, try it with `{}`.", fragment("--at {}", one.deletion.state))
+            )
     if others := listed[MOST_SHOWN:]:
         lines.append(advice("`backstay status -v` shows {} more.", len(others)))
     lines.append("On another host or day, add --identity with your secret key. If this was intended, do nothing.")
