@@ -285,7 +285,7 @@ def _ending(answer: Lost, counts: Counter[Change], restore: Command) -> str:
         lines.append(f"{answer.restored} deleted and created again with the same content")
     gone = [entry for entry in answer.not_listed if not entry.comes_back]
     lines += _gone_for_good(gone, restore)
-    if others := answer.by_itself - len(gone):
+    if others := answer.by_itself - len(gone) - rollouts:
         lines.append(
             f"not listed: {counted(others, 'other object')} that Kubernetes creates by itself (`kube diff` lists them)"
         )
