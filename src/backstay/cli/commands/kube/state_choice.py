@@ -335,9 +335,11 @@ def _describe(state: WholeState) -> str:
     last = "the last stored state" if state.gap else "the last state"
     why = f"{last} before {state.accident}" if state.accident else "the newest state"
     version = "" if state.version is None else f"\n    it has {printable(_version_text(state.version))}"
-    name = fragment("--at {}", state.at)
+    name: str = fragment("--at {}", state.at)
     if state.file:
-        name = fragment("SOURCE {}{}", state.recent_source or state.file, options("--at", filter(None, [state.at])))
+        name = "SOURCE " + fragment(
+            "{}{}", state.recent_source or state.file, options("--at", filter(None, [state.at]))
+        )
     return printable(f"{place} ({name}): {why}") + version
 
 
