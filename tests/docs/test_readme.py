@@ -6,6 +6,7 @@ import io
 import json
 import os
 import re
+import textwrap
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from unittest import mock
@@ -164,3 +165,9 @@ def test_on_day_30_only_the_step_that_reads_an_older_backup_asks_for_the_key(
         step("recover", answer="n\n")  # this host has no kubelet to start etcd
         assert "[y/N]" in host.said and "--identity" not in host.said
     assert len(typed) == len(COMMANDS), "a new command of the README needs its step"
+
+
+def test_the_readme_shows_real_lines_of_the_demo() -> None:
+    shown = textwrap.dedent(README[README.index("    $ backstay status") :].partition("\n\n")[0])
+    screens = (Path(__file__).parent / "screens/demo.txt").read_text(encoding="utf-8").split("\n\n")
+    assert any(re.fullmatch(".+".join(map(re.escape, screen.split("#"))), shown) for screen in screens)
