@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from backstay import errors
 from tests.support.harness.peers import Peer
 from tests.support.hosts.workstation import Workstation, free_port, new_workstation
 
@@ -117,6 +118,30 @@ def test_the_printed_commands_bring_the_data_back_after_each_accident(
     store.follow_doctor(is_running=True)
     assert "unsaved" in store.ask("get late")
     workstation.type("backstay status")
+
+
+def test_a_store_that_was_started_in_another_directory_gets_its_last_writes_back(
+    workstation: Workstation, newest_peer: Peer
+) -> None:
+    store = Store(workstation, "plain", newest_peer)
+    store.ask("put late unsaved")
+    workstation.stop()
+    workstation.user.run("-c", "import os; os.makedirs('far/away')")
+    workstation.start(f"cd far/away && {store.command}")
+    store.follow_doctor(is_running=True)
+    assert "unsaved" in store.ask("get late")
+
+
+def test_a_store_that_is_not_known_is_not_guessed(workstation: Workstation, newest_peer: Peer) -> None:
+    Store(workstation, "plain", newest_peer)
+    workstation.stop()
+    workstation.type("backstay recover --yes --cluster mistyped", 2)
+    workstation.type("backstay recover --yes --data-dir mistyped", errors.INSTALLATION_UNCLEAR.exit_status)
+    (saved,) = workstation.home.rglob("manual-starts/*")
+    saved.write_text("[")
+    assert "as usual" in workstation.type("backstay doctor", 4)
+    assert "as usual" in workstation.type("backstay recover --yes", errors.NO_ETCD_FOUND.exit_status)
+    assert not list(workstation.home.glob("default.etcd.*"))
 
 
 @pytest.mark.parametrize("moved_to", ["Z", "default.etcd"], ids=["old-data-aside", "new-data-in-place"])

@@ -51,13 +51,17 @@ class ManualEtcd(NamedTuple):
 class ManualHost(LocalHost):
     """The host of one etcd that was started by hand. Its journals are in the user's `state` directory, and so need no root.
 
-    `neighbours` are the data directories of the other etcds that are known here.
+    `neighbours` are the data directories of the other etcds that are known here. `former` are those that this one had before:
+    a store seems to be empty if somebody starts it in another working directory.
     """
 
-    def __init__(self, root: Path, etcd: Installation, state: Path, neighbours: frozenset[Path]) -> None:
+    def __init__(
+        self, root: Path, etcd: Installation, state: Path, neighbours: frozenset[Path], former: Sequence[Path]
+    ) -> None:
         super().__init__(root)
         self.etcd = etcd
         self.files = FilesOfManualHost(root, etcd, neighbours)
+        self.former = former
         self._state = state
 
     def path(self, absolute: str | PurePath) -> Path:

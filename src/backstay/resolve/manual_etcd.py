@@ -22,6 +22,7 @@ from backstay.host.manual import ManualEtcd, ManualHost, running_etcds, save_sta
 from backstay.https.loopback import is_loopback
 from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import machine
 
 _log = logging.getLogger(__name__)
@@ -58,12 +59,18 @@ def host_for(
         return host
     discovery = discover(host.root)
     installed = _installed(discovery, host)
-    has_installation = bool(installed or discovery.findings or discovery.server or discovery.k0s)
+    has_installation = _has_installation(discovery, host)
     clusters = configured_clusters(access, cluster)
     urls = endpoints or [url for one in clusters for url in one.endpoints]
     fitting = [one for one in known if one.data_directory not in installed and one.etcd.member_count == 1]
     if data_dir is not None:
         fitting = [one for one in fitting if one.data_directory == data_dir.resolve()]
+        if not fitting and not has_installation and os.geteuid() != 0:
+            raise errors.INSTALLATION_UNCLEAR.error(
+                f"`{data_dir}` is not the data directory of a single etcd that was started by hand",
+                why=f"the known directories: {', '.join(dict.fromkeys(str(one.data_directory) for one in known))}",
+                next_step="correct --data-dir, or leave it out",
+            )
     elif has_installation and (os.geteuid() == 0 or not urls):
         return host  # somebody's experiment must not take the place of a control plane
     elif urls:
@@ -72,12 +79,40 @@ def host_for(
         fitting = [one for one in fitting if one.etcd.process] or fitting
     if not fitting:
         return host
+    if cluster and (configuration := access.find_configuration()) is not None and configuration.clusters:
+        named_cluster(
+            configuration, cluster, access.configuration_file()
+        )  # a mistyped name must not select the only store
     chosen = _only_one(fitting)
     if saves and chosen.etcd.process:
         save_start(chosen, state)
     others = (one.data_directory for one in known if not _is_same(one, chosen))
     neighbours = frozenset(filter(None, (*installed, *others)))
-    return ManualHost(host.root, _as_configured(chosen.etcd, clusters, host), state, neighbours)
+    former = sorted({one.data_directory for one in known} - neighbours - {chosen.data_directory})
+    return ManualHost(host.root, _as_configured(chosen.etcd, clusters, host), state, neighbours, former)
+
+
+def refuse_unknown_start(host: Host, access: Access) -> None:
+    """Raise `NO_ETCD_FOUND` for an ordinary user whose backstay.toml names a local store of which nothing else is known.
+
+    `recover` would take this for a new control plane, and ask for root.
+    """
+    if isinstance(host, ManualHost) or os.geteuid() == 0:
+        return
+    clusters = configured_clusters(access)
+    if (
+        len(clusters) != 1
+        or clusters[0].companions
+        or not all(is_loopback(host_of(url)) for url in clusters[0].endpoints)
+    ):
+        return
+    if not _has_installation(discover(host.root), host):
+        raise errors.NO_ETCD_FOUND.error(
+            f"it is unknown how the etcd at {clusters[0].endpoints[0]} is started, and where its data is",
+            why="this user runs no such single member, and no backup has saved its command line",
+            next_step="start it as usual, even with an empty directory; rename a damaged one first. Then run the same command "
+            "again. If it belongs to another user, run the command as that user",
+        )
 
 
 def configured_clusters(access: Access, name: str = "") -> list[Cluster]:
@@ -106,6 +141,10 @@ def _installed(discovery: EtcdHost, host: Host) -> set[Path | None]:
     """The data directory of each installation; None for one on other hosts. A settings file alone starts no etcd."""
     settings = set(map(host.path, SETTINGS_FILES))
     return {etcd.data_dir and etcd.data_dir.resolve() for etcd in discovery.found if etcd.found_in not in settings}
+
+
+def _has_installation(discovery: EtcdHost, host: Host) -> bool:
+    return bool(_installed(discovery, host) or discovery.findings or discovery.server or discovery.k0s)
 
 
 def _only_one(fitting: Sequence[ManualEtcd]) -> ManualEtcd:

@@ -13,8 +13,10 @@ from backstay import errors
 from backstay.doctor import checks, signatures
 from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
 from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.recovery import restore_alone
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
+from backstay.history.holds import HISTORY_BREAK, KeptBackup, LossFinding
 from backstay.host.discovery import InstallationKind
 from backstay.host.logs import parse_log
 from backstay.text.values import MemberId
@@ -185,6 +187,15 @@ def test_no_backup_puts_a_whole_cluster_back_because_of_one_member(changes: dict
         "the other members have all data, so do not restore a backup; replace this member"
     )
     assert answer.next_command == "sudo backstay ctl member list -w table --endpoints https://10.0.0.2:2379"
+
+
+def test_a_restore_by_hand_names_the_backup_from_before_the_loss() -> None:
+    """The newest backup is that of the emptied etcd."""
+    seen = down(kind=InstallationKind.SETTINGS_FILE, manifest=None)
+    kept = KeptBackup(name="5d1c-7", source="near@5d1c-7", since=seen.now, until=seen.now)
+    loss = LossFinding.of(HISTORY_BREAK.at("near", "emptied"), kept)
+    advised = restore_alone(replace(seen, repositories=("near",), breaks=(loss,), backups=(), stored=None))
+    assert str(advised).startswith("sudo backstay restore near --at 5d1c-7 --to ")
 
 
 @pytest.mark.parametrize(

@@ -281,6 +281,11 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
 @rule("member-unreachable", MEMBER_UNREACHABLE)
 def unreachable(facts: Facts, proof: Finding) -> Advice:
     """Whether the member runs can only be seen on its own host."""
+    is_local = facts.options is not None and all(is_loopback(endpoint.host) for endpoint in facts.options.endpoints)
+    if is_local and facts.repositories and facts.installation is None and facts.own_answer is None:
+        return Decision(
+            "start the etcd of backstay.toml as usual, and run doctor again: it then compares the data with the backups"
+        )
     return _look_at_silent_member(facts) or Decision(
         "no program answers on the port that doctor has tried: find the port of etcd",
         suggest(READ_ONLY, "sudo ss -ltnp"),

@@ -21,22 +21,24 @@ _KEPT = ".before-recover-"
 """Parts of the names that `data_dir_swap` gives to directories."""
 
 
-def find_directories(own: MemberFiles, taken: Collection[Path], silent: Sequence[Mount]) -> Iterator[Candidate]:
-    """The member's directory if it has any data, then the data directories beside it and inside it.
+def find_directories(
+    own: MemberFiles, taken: Collection[Path], silent: Sequence[Mount], former: Sequence[Path] = ()
+) -> Iterator[Candidate]:
+    """The member's directory if it has any data, then the data directories beside it and inside it, and its `former` ones.
 
     Those that are `taken` by other etcds, and those on `silent` mounts, are left out.
     """
     if own.database.exists() or last_write(own) is not None:
         yield of_directory(own)
-    for parent in (own.directory.parent, own.directory):
-        for directory in _directories(parent, silent):
-            if directory in (own.directory, own.member, *taken) or _is_unfinished(directory):
-                continue
-            files = MemberFiles.of(directory, _log_of(directory, own))
-            with contextlib.suppress(OSError):  # another user's directory
-                # A directory that is locked belongs to another etcd of this host.
-                if files.database.parent.is_dir() and not is_locked(files.database):
-                    yield of_directory(files, "its recovery was rolled back" if _REJECTED in directory.name else "")
+    nearby = (*_directories(own.directory.parent, silent), *_directories(own.directory, silent))
+    for directory in dict.fromkeys((*nearby, *former)):
+        if directory in (own.directory, own.member, *taken) or _is_unfinished(directory) or is_below(directory, silent):
+            continue
+        files = MemberFiles.of(directory, _log_of(directory, own))
+        with contextlib.suppress(OSError):  # another user's directory
+            # A directory that is locked belongs to another etcd of this host.
+            if files.database.parent.is_dir() and not is_locked(files.database):
+                yield of_directory(files, "its recovery was rolled back" if _REJECTED in directory.name else "")
 
 
 def of_directory(files: MemberFiles, problem: str = "") -> Candidate:

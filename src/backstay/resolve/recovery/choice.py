@@ -23,6 +23,7 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover
+from backstay.host.manual import ManualHost
 from backstay.host.member import hold_file
 from backstay.kube.encryption.readability import check_running, check_store, newest_values
 from backstay.recover import JoinFacts, RecoverOptions
@@ -297,7 +298,8 @@ class SourceChooser(Closing):
             member = replace(member, members=(*member.members, *others))
         named = self._found(urls, skip_hash_check=skip_hash_check)
         taken = found.directories_of_others(etcd)
-        directories = find_directories(member.files, taken, search.silent) if member.files is not None else ()
+        earlier = self._host.former if isinstance(self._host, ManualHost) else ()
+        directories = find_directories(member.files, taken, search.silent, earlier) if member.files is not None else ()
         wanted = (*named.candidates, *named.others) if named is not None else ()
         candidates = _once_each([*wanted, *directories, *search.known(found, urls, member.files)], named)
         search.attach_fingerprints(candidates)
