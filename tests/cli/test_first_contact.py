@@ -50,6 +50,15 @@ def test_verify_takes_a_file_and_has_one_finding_for_a_truncated_one(cli: Reposi
     assert cli.out.count("ERROR") + cli.out.count("WARNING") == 1
 
 
+def test_status_names_the_keys_until_they_have_left_the_host(cli: RepositoryCli) -> None:
+    status = cli.run("status")
+    assert "operator.key, recovery-near.txt; keys belong on another machine" in cli.out
+    for name in ("operator.key", "recovery-near.txt"):
+        Path(name).unlink()
+    assert cli.run("status") == status
+    assert "another machine" not in cli.out
+
+
 def test_the_words_of_other_stores_lead_to_put_and_del(cli: RepositoryCli) -> None:
     for line, meant in (("set a 1", "`backstay put`"), ("delete color", "`backstay del`")):
         assert cli.run(*line.split()) == 2

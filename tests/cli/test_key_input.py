@@ -59,6 +59,9 @@ def test_the_kit_of_another_repository_is_called_wrong(cli: RepositoryCli) -> No
     for line in ("restore place --to a.db", "keys place"):
         assert cli.run(*line.split(), "--identity", "other.txt") == 7
         assert "wrong key: other.txt" in cli.err
+    for command in ("verify", "kit"):
+        cli.run(command, "place", "--identity", "other.txt")
+        assert "wrong key" in cli.err
 
 
 @pytest.mark.parametrize("options", [(), ("--identity", "-")])

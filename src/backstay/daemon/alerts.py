@@ -87,7 +87,7 @@ def send_test(receiver: Receiver, cluster: str, access: Access, reporter: Report
         send(
             receiver,
             Message(cluster=cluster, state="test", subject=f"A test of the alerts about {cluster}", text=text),
-            access.environment,
+            access.unit_environment(cluster),
         )
     except errors.BackstayError as problem:
         reporter.warn(str(problem), code=problem.kind.code)
@@ -151,14 +151,14 @@ class Alerts:
         *,
         is_silent: bool = False,
     ) -> None:
-        self._receivers = () if is_silent else chosen_receivers(configuration, access.environment)
+        self._environment = access.unit_environment(cluster)
+        self._receivers = () if is_silent else chosen_receivers(configuration, self._environment)
         self._failed: set[Receiver | None] = set()
         self._is_silent = is_silent
         self._state = access.state_directory
         self._other_clusters = configuration.clusters.keys() - {cluster}
         self._copies = tuple(configuration.clusters[cluster].places) if cluster in configuration.clusters else ()
         self._cluster = cluster
-        self._environment = access.environment
         self._shell = other_terminal(access)
         self._reporter = reporter
         self._of_errors = MAINTENANCE if access.is_given else BACKUPS

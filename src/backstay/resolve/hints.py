@@ -86,7 +86,7 @@ def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None
         problem.next_step = "give a secret key of age with --identity FILE, such as the recovery kit"
     elif tried.has_read and not tried.has_asked:
         problem.what = f"wrong key: {_names_of_keys(tried)} does not open this backup"
-        mistake = "it belongs to another repository, or has no access to this backup"
+        mistake = "the key is the wrong one: it belongs to another repository, or has no access to this backup"
     elif not tried.is_given and "SUDO_USER" in tried.environment:
         problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only with --preserve-env=NAME"
     problem.why = "; ".join(filter(None, (mistake, problem.why)))

@@ -150,6 +150,15 @@ class Access:
         own = [file for name in names for file in files if file.stem == name]
         return own or (files if self.recovered_root else [])
 
+    def unit_environment(self, cluster: str) -> Mapping[str, str]:
+        """The environment, completed by the variables that were saved for the units of `cluster`."""
+        if not (files := self._variable_files()):
+            return self.environment
+        from backstay.backups.deploy.deployment import deployment_name
+        from backstay.resolve.saved_credentials import with_saved_variables
+
+        return with_saved_variables(self.environment, (file for file in files if file.stem == deployment_name(cluster)))
+
     def _variable_files(self) -> list[Path]:
         return sorted((self.root / "etc/backstay").glob("*.env"), key=lambda file: len(file.name))
 

@@ -53,6 +53,7 @@ def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) 
     exit status is 4 if a restore could not bring back all data, and 3 if it would only be harder.
     """
     with call.progress() as progress, call.opened() as opened:
+        call.warn_of_wrong_keys(opened)
         points = read_catalogue(opened).require_sound().of_cluster(cluster)
         point = choose_point(opened, points, at)
         facts = readable_facts(opened, point)

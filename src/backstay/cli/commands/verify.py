@@ -157,6 +157,7 @@ def verify_backups(
         )  # fmt: skip
     try:
         with call.opened(writes=True) as opened:
+            call.warn_of_wrong_keys(opened)
             catalogue = read_catalogue(opened)
             points = [point for point in catalogue.points if cluster in ("", point.cluster)]
             say_other_clusters(catalogue, cluster, call.reporting)

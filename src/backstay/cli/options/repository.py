@@ -72,6 +72,17 @@ class RepositoryCall(Call):
             accepts_remains=accepts_remains,
         )
 
+    def warn_of_wrong_keys(self, repository: Repository) -> None:
+        """For a command that goes on without a key: say so if no given one belongs to `repository`."""
+        given = self.access.identities_by_file()
+        public = {identity.public for identities in given.values() for identity in identities}
+        if (
+            public
+            and repository.is_sealed
+            and public.isdisjoint(recipient.public for recipient in repository.trust.recipients)
+        ):
+            self.reporting.warn(f"wrong key: no key of this repository is in {', '.join(given)}")
+
     def state(self, repository: Repository) -> WriterState:
         """The state that this host keeps of the repository, and the signing keys of this host."""
         return state_of(self.access, repository)

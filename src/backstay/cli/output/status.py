@@ -29,6 +29,7 @@ from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.history.events import Event, joined, one_per_event
 from backstay.repository.notes.verification_results import DRILLED
+from backstay.resolve.status.keys_on_host import KEYS_ON_HOST
 from backstay.text.plural import counted
 from backstay.text.times import age_text
 from backstay.text.values import span_text
@@ -183,6 +184,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
         yield "Archive", f"every change up to {moment(cluster.archived, seconds=True)}"
     if encrypted := [copy for copy in cluster.copies if copy.state and copy.state.is_encrypted]:
         yield "Secret key", _key_use(encrypted)
+    for note in (finding for finding in cluster.findings if finding.code == KEYS_ON_HOST.code):
+        yield "Still here", f"{note.evidence}; keys belong on another machine"
     if store_keys := sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys}):
         yield "Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"
     if cluster.promised is not None:

@@ -40,6 +40,7 @@ from backstay.resolve.deletions import deletion_summary
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.status.keys_on_host import keys_on_host
 from backstay.resolve.status.rebuilt_host import unstarted_backups
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
@@ -56,7 +57,8 @@ def configured_statuses(
 
     def status(configured: Cluster, wiring: Wiring) -> ClusterStatus:
         verdict = cluster_status(configured, promised_to(configured, scale), wiring)
-        return replace(verdict, deletions=deletion_summary(configured, wiring.access))
+        findings = (*verdict.findings, *keys_on_host(configured, Path(wiring.access.config)))
+        return replace(verdict, findings=findings, deletions=deletion_summary(configured, wiring.access))
 
     return for_each_cluster(files, cluster, access, reporter, status)
 

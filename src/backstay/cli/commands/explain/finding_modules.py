@@ -16,6 +16,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.formats.record_scan",
     "backstay.formats.startup_check",
     "backstay.formats.wal.reader",
+    "backstay.resolve.status.keys_on_host",
     "backstay.snapshot.consistency",
     "backstay.snapshot.contents",
     "backstay.snapshot.opened.data_directory",
