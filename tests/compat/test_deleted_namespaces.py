@@ -167,6 +167,18 @@ def test_an_extra_backup_after_midnight_leaves_the_evenings_backup_readable(
     assert "team-1" in hosts.must("kube", "get", "near", "namespaces", "--at", hosts.backups(extra=False)[0]["id"])
 
 
+def test_an_unverified_extra_backup_in_the_nightly_run_does_not_stop_retention(
+    hosts: TimerHosts, cluster: Namespaces
+) -> None:
+    set_up(hosts, cluster, keep_daily=1)
+    marked = 0
+    for night in range(4):
+        hosts.wait(days=1)
+        cluster.delete(f"team-{night}")
+        marked += hosts.timer()["copies"][0]["marked"]
+    assert marked and "failing" not in [alert["state"] for alert in hosts.alerts]
+
+
 def test_a_namespace_that_is_stuck_is_saved_once(hosts: TimerHosts, cluster: Namespaces) -> None:
     set_up(hosts, cluster)
     cluster.delete("production", is_stuck=True)

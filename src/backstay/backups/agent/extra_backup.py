@@ -112,8 +112,8 @@ class ExtraBackups:
             if end is None or abs(now - end) > ARCHIVE_PAUSE:
                 continue
             saved = SavedState(source=copy.name, until=(now + copy.retention.all_within).timestamp())
-            self._note_saved((one for one in self._waiting if end.timestamp() > (one.time or one.noticed) + 1), saved)
-            return all(now - as_time(deletion.time or deletion.noticed) < _PATIENCE for deletion in self._waiting)
+            self._note_saved((one for one in self._waiting if end.timestamp() > one.began_by + 1), saved)
+            return all(now - as_time(deletion.began_by) < _PATIENCE for deletion in self._waiting)
         return False
 
     def _ask_copies(self) -> Mapping[str, list[ExtraBackup] | errors.BackstayError]:

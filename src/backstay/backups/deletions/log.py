@@ -77,6 +77,11 @@ class Deletion:
         return self.key.endswith(f"/namespaces/{self.name}")
 
     @property
+    def began_by(self) -> float:
+        """The latest time at which it has begun. The clock of the API server may be ahead."""
+        return min(self.time or self.noticed, self.noticed)
+
+    @property
     def age(self) -> timedelta:
         """How long it had existed."""
         return timedelta(seconds=self.noticed - self.created)

@@ -52,7 +52,7 @@ class ListedDeletion:
 
     def when(self, now: datetime) -> str:
         """Such as `today at 14:07 UTC`."""
-        time = as_time(self.deletion.time or self.deletion.noticed)
+        time = as_time(self.deletion.began_by)
         day = "today" if time.date() == now.date() else f"on {day_text(time, now)}"
         verb = "noticed " if self.deletion.time is None else ""
         return f"{verb}{day} at {time:%H:%M} UTC"

@@ -118,7 +118,8 @@ def make_plan(
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
     verified = newest_by_point(facts)
     levels = {name: rank(point.level) for name, (_, point) in verified.items()}
-    heads = _two_newest(manifests)
+    extra = extra_backups(repository, manifests)
+    heads = _two_newest([manifest for manifest in manifests if manifest.id not in extra])
     parents = catalogue.parents_among(manifests)
     points = [
         point_of(
@@ -137,7 +138,7 @@ def make_plan(
         pinned=pinned,
         copied=copied,
         uncompared=uncompared_points(repository, catalogue),
-        extra=extra_backups(repository, manifests),
+        extra=extra,
     )
     decision = decide(points, now, policy, kept)
     earlier_promise = promised_before(catalogue, cluster)
@@ -154,6 +155,7 @@ def make_plan(
             before=earlier_promise,
             verified_enough=rank(head_level),
             fading=remove_history_of,
+            extra=extra,
         )
 
     guards = failed_guards(decision)

@@ -41,11 +41,13 @@ def guards_of(
     before: Reach | None,
     verified_enough: int,
     fading: Sequence[Point] = (),
+    extra: Collection[str] = (),
 ) -> tuple[Guard, ...]:
     """The reasons to refuse a decision. There are none if no point is deleted and no point loses its history (`fading`).
 
     `promise` is the reach of the policy, `before` the reach of the previous policy (None for the first). If a
     cluster loses points or history, its newest point must be verified at least to the level `verified_enough`.
+    The `extra` backups do not count as the newest, because they replace no other.
     """
     drop = decision.drop
     found = []
@@ -60,7 +62,7 @@ def guards_of(
         found.append(Guard.YOUNG_POINTS)
     past = grouped((point for point in decision.points if decision.times[point.id] <= now), lambda point: point.cluster)
     for cluster in sorted({point.cluster for point in (*drop, *fading)}):
-        own = past[cluster]
+        own = [point for point in past[cluster] if point.id not in extra] or past[cluster]
         if _shrank(own):
             found.append(Guard.HEAD_SHRANK)
         if own[-1].verified < verified_enough:
