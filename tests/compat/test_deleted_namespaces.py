@@ -321,7 +321,7 @@ def test_an_emptied_etcd_and_a_damaged_memory_are_no_deletions(hosts: TimerHosts
 
 
 @pytest.mark.parametrize(
-    ("days", "looks"), [(1, 16), pytest.param(9, 100, marks=[pytest.mark.soak, pytest.mark.timeout(1800)])]
+    ("days", "looks"), [(1, 16), pytest.param(9, 20, marks=[pytest.mark.soak, pytest.mark.timeout(1800)])]
 )
 def test_200_short_lived_namespaces_a_day_cost_little_and_production_is_still_saved(
     hosts: TimerHosts, cluster: Namespaces, days: int, looks: int

@@ -60,7 +60,7 @@ def point_plain(
         "parent": None if manifest.parent is None else f"{manifest.parent.lineage}-{manifest.parent.sequence}",
     }
     if facts is None:
-        return {**data, "sealed": True, "tags": list(tags)}
+        return {**data, "sealed": True, "tags": list(all_tags(manifest, None, tags))}
     whole = not manifest.is_state_only
     return {
         **data,
