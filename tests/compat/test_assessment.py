@@ -419,3 +419,15 @@ def test_a_new_machine_gets_the_manifest_that_the_newest_backup_has_lost(host: A
     plan = host.plan("--from", "near", "--skip-preflight")
     assert "kube-apiserver" in [component["name"] for component in plan["components"]]
     assert any("last complete backup" in notice for notice in plan["notices"])
+
+
+@pytest.mark.parametrize(("path", "status"), [("/etc/haproxy/haproxy.cfg", 0), ("/etc/kubernetes/haproxy.cfg", 3)])
+def test_a_pod_misses_only_a_file_that_it_could_see(
+    host: AssessedHost, path: str, status: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host.plane.kubelet.pause()
+    host.plane.write_manifest("haproxy", ["haproxy"], mounts={"/haproxy.cfg": path})
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+    assert host.run("run", "--now", "-o", "json") == status, host.out
+    assert path in host.out + host.err
+    assert bool(host.warnings()) == bool(status)

@@ -31,13 +31,17 @@ def decryption_of(
         return None
     from backstay.kube.encryption import plugin_at, read_configuration, read_local_keys
     from backstay.kube.encryption.decryption import JoinedDecryption
+    from backstay.kube.encryption.talos import as_encryption_configuration
 
     local = read_local_keys(read_text(kms_keys), str(kms_keys)) if kms_keys is not None else None
     socket = kms_socket
     if socket and "://" not in socket:
         socket = f"unix://{Path(socket).absolute()}"
     connect = (lambda endpoint, version: plugin_at(socket or endpoint, version)) if local is None or socket else None
-    found = [read_configuration(read_text(file), str(file), local=local, connect=connect) for file in files]
+    found = [
+        read_configuration(as_encryption_configuration(read_text(file)), str(file), local=local, connect=connect)
+        for file in files
+    ]
     return found[0] if len(found) == 1 else JoinedDecryption(found)
 
 

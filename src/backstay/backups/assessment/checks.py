@@ -53,7 +53,8 @@ def _assess(current: Answer, store: OpenedStore, settings: BackupSettings) -> As
     readable, complete = Readable(Answer.UNKNOWN), Answer.UNKNOWN
     if current is not Answer.UNKNOWN or files:  # of a file alone, nobody knows where its keys are
         readable = check_readable(store, files, settings)
-        complete = Answer.NO if lacking else _check_cluster_keys(store, companions)
+        is_incomplete = any(finding.severity > Severity.NOTE for finding in lacking)
+        complete = Answer.NO if is_incomplete else _check_cluster_keys(store, companions)
     if complete is Answer.YES and any(finding.severity > Severity.NOTE for finding in lacking_files(settings)):
         complete = Answer.UNKNOWN  # backstay.toml leaves files out, which `status` reports
     findings = (*findings_of(Assessment(current=current), settings.cluster), *readable.findings, *lacking)

@@ -37,8 +37,15 @@ LAYOUT_INCOMPLETE = declare(
     "run the backup on a control-plane node (in a container, mount the directories of the host); or correct the kind of "
     f"installation in --with-companions, or in `companions` in backstay.toml. The kinds are {', '.join(LAYOUTS)}",
 )
+COMPANION_NOT_MOUNTED = declare(
+    "companion-not-mounted",
+    Severity.NOTE,
+    "backstay runs in a container that cannot see a file of a static pod, such as the settings of a load balancer. etcd and the "
+    "API server can be restored without it.",
+    "to store it too, add its path to `companions`, and deploy again",
+)
 LACKS = (COMPANION_LEFT_OUT.code, LAYOUT_INCOMPLETE.code)
-"""The codes of all findings of this module."""
+"""The codes of the warnings of this module."""
 
 MOST_FILES = 2000
 MOST_BYTES = 64 << 20
@@ -146,7 +153,22 @@ class _Finder:
         # A path that the user names has the kind `other`, but a restore looks for the real kind.
         self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
         self._problems += [LAYOUT_INCOMPLETE.at(name, f"no {kind} ({examples.get(kind)})") for kind in lacking]
-        self._problems += map(_of_missing, missing.values())
+        for place in missing.values():
+            if place.is_of_add_on and self._is_out_of_sight(place.pattern, name):
+                self._problems.append(
+                    COMPANION_NOT_MOUNTED.at(place.pattern, f"{place.named_by} uses it, but it is not mounted here")
+                )
+            else:
+                self._problems.append(_of_missing(place))
+
+    def _is_out_of_sight(self, path: str, layout: str) -> bool:
+        """Whether this is a container whose mounts lack `path`. They are the same on all nodes, so they cannot name each file."""
+        mounts = LAYOUTS[layout].mounts
+        has_mounts = os.path.ismount(self.files.path("/etc/kubernetes")) and not self.files.is_present(
+            "/run/systemd/system"
+        )
+        is_container = has_mounts or "KUBERNETES_SERVICE_HOST" in os.environ
+        return is_container and not any(Path(path).is_relative_to(mount) for mount in mounts)
 
     def _add_path(self, word: str) -> None:
         host = self.files.path(word)

@@ -107,13 +107,16 @@ def has_cluster_keys(paths: Iterable[str]) -> bool:
 
 
 def has_encryption_keys(kind: str, content: bytes) -> bool:
-    """Whether a companion is an EncryptionConfiguration. A copy that no flag names has another `kind`."""
-    return bool(content) and (kind == ENCRYPTION or (b"EncryptionConfig" in content and b"providers" in content))
+    """Whether a companion is an EncryptionConfiguration, or Talos' source of one. A copy that no flag names has another `kind`."""
+    has_keys = (b"EncryptionConfig" in content and b"providers" in content) or b"EncryptionSecret:" in content
+    return bool(content) and (kind == ENCRYPTION or has_keys)
 
 
 def encryption_configurations(files: Iterable[CompanionFile]) -> Iterator[str]:
     """The text of each EncryptionConfiguration among `files`."""
     for file in files:
         if has_encryption_keys(file.listed.kind, file.content):
+            from backstay.kube.encryption.talos import as_encryption_configuration
+
             with suppress(UnicodeError):  # such as an editor's swap file
-                yield decode_text(file.content)
+                yield as_encryption_configuration(decode_text(file.content))

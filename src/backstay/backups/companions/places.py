@@ -82,6 +82,8 @@ class Place(NamedTuple):
     kind: str
     named_by: str = ""
     is_too_large: bool = False
+    is_of_add_on: bool = False
+    """Whether only a static pod beside the control plane needs it, such as a load balancer."""
 
 
 def places_of(layout: str, files: HostFiles, found: EtcdHost) -> list[Place]:
@@ -251,7 +253,7 @@ def _of_mounts(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
                 for path in (posixpath.normpath(mount.outside) for mount in container.mounts if mount.outside):
                     if _OF_SYSTEM.fullmatch(path):
                         continue
-                    named = Place(path, CONFIGURATION, f"the static pod {container.name}")
+                    named = Place(path, CONFIGURATION, f"the static pod {container.name}", is_of_add_on=not programs)
                     if files.is_file(path) or not (programs or os.path.exists(files.path(path))):
                         yield named
                     elif not programs:

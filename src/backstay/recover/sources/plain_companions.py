@@ -16,6 +16,7 @@ from backstay import errors
 from backstay.backups.companions.paths import has_encryption_keys
 from backstay.backups.plain.file_names import AGE, COMPANIONS, companions_name
 from backstay.crypto.key_slots import AgeIdentity
+from backstay.kube.encryption.talos import as_encryption_configuration
 
 
 def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Iterator[str]:
@@ -27,7 +28,7 @@ def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Ite
                 files = filter(None, (archive.extractfile(one) for one in archive if one.isfile()))
                 for content in (file.read() for file in files):
                     if has_encryption_keys("", content):
-                        yield content.decode(errors="replace")
+                        yield as_encryption_configuration(content.decode(errors="replace"))
 
 
 def refuse_new_host(source: Path) -> None:
