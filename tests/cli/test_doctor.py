@@ -145,16 +145,16 @@ def test_the_probe_removes_what_it_wrote(host: Path, capsys: pytest.CaptureFixtu
 
 def test_fix_sets_modes_after_it_was_agreed_to(host: Path, capsys: pytest.CaptureFixture[str]) -> None:
     data = host / "var/lib/etcd"
-    data.chmod(0o755)
+    data.chmod(0o777)
     _, said = report(host, capsys, "--only", "permissions", "--fix", "--dry-run")
     assert said["plan"] == [f"set the mode of {data} to 0700"]
-    assert data.stat().st_mode & 0o777 == 0o755
+    assert data.stat().st_mode & 0o777 == 0o777
     assert doctor(host, "--only", "permissions", "--fix", "--yes") == 0
     capsys.readouterr()
     assert data.stat().st_mode & 0o777 == 0o700
     assert doctor(host, "--only", "permissions") == 0
     assert doctor(host, "--only", "permissions", "--undo", "--yes") == 3
-    assert data.stat().st_mode & 0o777 == 0o755
+    assert data.stat().st_mode & 0o777 == 0o777
     assert doctor(host, "--undo", "--yes") == errors.REPAIR_REFUSED.exit_status
 
 

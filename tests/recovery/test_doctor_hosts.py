@@ -21,8 +21,6 @@ from tests.support.incidents.recoveries import fill, save
 
 EVERYBODY = ("cp1", "cp2", "cp3")
 SKIPPED = ("--skip", "clock,space,releases,backups,stalls")
-WARNED = 3
-"""The first host of such a cluster always gets the warning `manifest-unsealed`."""
 RENEWED = [names for count in range(3) for names in combinations(EVERYBODY, count)]
 
 
@@ -59,7 +57,7 @@ def test_next_repairs_every_half_repaired_cluster(renewed: tuple[str, ...], host
         assert row["next_command"] in [f"sudo backstay doctor   # on {hosts[name].address}" for name in expired]
     words = shlex.split(diagnosis["next_command"])
     assert words[:4] == ["backstay", "doctor", "--hosts", laptop.hosts]
-    repaired = laptop.json("doctor", *SKIPPED, *words[4:], "--yes", status=WARNED)
+    repaired = laptop.json("doctor", *SKIPPED, *words[4:], "--yes")
     assert ([repair["host"] for repair in repaired["repairs"]], repaired["cause"]) == (expired, "none")
     for name in expired:
         hosts[
@@ -91,7 +89,7 @@ def test_a_peer_certificate_for_an_old_address_stops_no_host_and_is_signed_again
     planned = laptop.json("doctor", *SKIPPED, "--fix", "--dry-run", status=4)
     assert [(repair["host"], repair["state"]) for repair in planned["repairs"]] == [("cp1", None)]
     assert first.path(f"{PKI}/etcd/peer.crt").read_bytes() == before
-    assert laptop.run("doctor", *SKIPPED, "--fix", typed="y\n").returncode == WARNED
+    assert laptop.run("doctor", *SKIPPED, "--fix", typed="y\n").returncode == 0
 
 
 def test_the_advice_of_a_host_works_under_its_sudo(tmp_path: Path) -> None:

@@ -28,6 +28,7 @@ from tests.support.hosts.laptop import Laptop
 from tests.support.hosts.simulated_statefulset import SimulatedStatefulSet
 from tests.support.hosts.three_hosts import command
 from tests.support.incidents.ill_cluster import LARGE_PREFIX, IllCluster, ill_cluster
+from tests.support.incidents.without_causes import without_causes
 
 DOCTOR = ("doctor", "--only", "members,stalls", "--quiet", "-o", "json")
 UNKNOWN = ("unknown", "deadline-exceeded")
@@ -49,6 +50,13 @@ FAULTS = (
     Fault("etcd-crashes", IllCluster.crashes),
     Fault("slow-disk", partial(IllCluster.slow_disk, seconds=1.5)),
 )
+FACTS = {
+    "slow-disk": "syncs",
+    "process-starved": "doctor waited|requests failed",
+    "slow-network": "reads take",
+    "heavy-requests": "requests",
+    "etcd-crashes": "3 crashes",
+}
 
 
 def on_its_host(cluster: IllCluster, name: str) -> Any:
@@ -95,6 +103,21 @@ def is_named(case: int, place: Path) -> bool:
 @pytest.mark.parametrize("first", few(range(0, 40, 5), 1))
 def test_the_member_and_the_cause_are_named_in_four_of_five_cases(first: int, tmp_path: Path) -> None:
     assert sum(is_named(case, tmp_path / str(case)) for case in range(first, first + 5)) >= 4
+
+
+@pytest.mark.parametrize("case", few(range(24), len(FAULTS)))
+def test_without_rules_for_causes_the_screen_has_the_member_and_the_fact(case: int, tmp_path: Path) -> None:
+    chance = random.Random(case)
+    fault = FAULTS[case % len(FAULTS)]
+    with ill_cluster(tmp_path, peers.peer(chance.choice(RELEASES))) as cluster:
+        spared = cluster.hosts.leader() if fault.spares_leader else ""
+        name = chance.choice([name for name in cluster.hosts.planes if name != spared])
+        with fault.begin(cluster, name), without_causes():
+            cluster.write_seconds.clear()
+            status, screen, _ = command(cluster.hosts[name], "doctor", "--only", "members,stalls")
+    sys.stdout.write(f"{fault.cause} on {name}; writes took up to {max(cluster.write_seconds):.1f} s\n{screen}")
+    assert status != 0
+    assert re.search(f"{name}: ((?!cp.: ).)*({FACTS[fault.cause]})", " ".join(screen.split()))
 
 
 def test_ordinary_life_gets_no_warning(tmp_path: Path) -> None:

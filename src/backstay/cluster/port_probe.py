@@ -15,6 +15,9 @@ from typing import NamedTuple
 from backstay.host.discovery.urls import host_of, port_of
 
 CONNECT_SECONDS = 3.0
+LOSS_ATTEMPTS = 30
+_BEFORE_RETRANSMISSION_SECONDS = 0.9
+"""TCP repeats a lost SYN after one second."""
 
 
 class Reach(IntEnum):
@@ -42,12 +45,23 @@ def try_ports(urls: Sequence[str], *, resolves_like_etcd: bool) -> dict[str, Att
         return {url: attempt for url, attempt in zip(urls, attempts, strict=True) if attempt is not None}
 
 
-def _try_port(url: str, *, resolves_like_etcd: bool) -> Attempt | None:
+def lost_connections(url: str) -> int:
+    """How many of `LOSS_ATTEMPTS` to connect get no answer. 0 unless others succeed: a firewall treats them all alike."""
+
+    def attempt(_: int) -> Attempt | None:
+        return _try_port(url, resolves_like_etcd=False, seconds=_BEFORE_RETRANSMISSION_SECONDS)
+
+    with ThreadPoolExecutor(LOSS_ATTEMPTS, thread_name_prefix="backstay-losses") as pool:
+        reaches = [one.reach for one in pool.map(attempt, range(LOSS_ATTEMPTS)) if one is not None]
+    return reaches.count(Reach.UNREACHABLE) if Reach.ACCEPTED in reaches else 0
+
+
+def _try_port(url: str, *, resolves_like_etcd: bool, seconds: float = CONNECT_SECONDS) -> Attempt | None:
     host, port = host_of(url), port_of(url)
     if not url.startswith(("http:", "https:")) or not host or not port:
         return None
     try:
-        socket.create_connection((host, port), timeout=CONNECT_SECONDS).close()
+        socket.create_connection((host, port), timeout=seconds).close()
     except (socket.gaierror, UnicodeError):
         return Attempt(Reach.UNREACHABLE, f"the name {host} has no address") if resolves_like_etcd else None
     except OSError as problem:

@@ -12,12 +12,14 @@ from typing import assert_never
 
 from backstay.doctor import recovery
 from backstay.doctor.cluster_state import state_of
+from backstay.doctor.evidence import Background, Traces, evidence_beside, has_fast_disk, past_of, traces_of, unread_of
 from backstay.doctor.facts import Facts
-from backstay.doctor.priority import OF_STALLS, PRECAUTIONS, RULES, SYMPTOMS, order_for
+from backstay.doctor.priority import OF_STALLS, RULES, SYMPTOMS, order_for
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
 from backstay.doctor.subjects import backups, disk, installation, members, network, quorum, quota, releases, stalls, tls
 from backstay.doctor.vitals.member import Vitals
+from backstay.doctor.vitals.symptoms import Sign, find_symptoms
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known, selecting
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, options, suggest
@@ -53,7 +55,9 @@ class Diagnosis:
     unknowns: tuple[Unknown, ...] = ()
     own_summary: str = ""
     """If `summary` says that the state of other hosts is unknown: the rest of it, for a caller that sees those hosts."""
-    background: stalls.Background = field(default_factory=stalls.Background)
+    background: Background = field(default_factory=Background)
+    is_unfinished: bool = False
+    """Whether a probe of this host has given no result, on which the cause or the advice depends."""
 
     @property
     def sentence(self) -> str:
@@ -72,14 +76,24 @@ def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
 def diagnose_with(checks: Sequence[Check], facts: Facts) -> Diagnosis:
     """Run `checks`, and find the cause."""
     diagnosis = diagnose(run_checks(checks, facts), facts, checks_members=quorum.members in checks)
-    return replace(diagnosis, background=background_for(diagnosis.cause, facts.vitals, sound_subjects(checks, facts)))
+    fine = sound_subjects(checks, facts)
+    background = background_for(diagnosis.cause, diagnosis.sentence, facts.vitals, [traces_of(facts)], fine)
+    return replace(diagnosis, background=background)
 
 
-def background_for(cause: str, vitals: Sequence[Vitals], fine: Sequence[str]) -> stalls.Background:
-    """What the vital signs add to an answer. An outage with a known cause has stalls too, which are no news."""
-    if cause not in (NONE, quorum.slow.cause, *(rule.cause for rule in OF_STALLS)):
-        return stalls.Background()
-    return stalls.background_of(vitals, fine, is_unknown=cause in (UNKNOWN, quorum.slow.cause))
+def background_for(
+    cause: str, sentence: str, members: Sequence[Vitals], traces: Sequence[Traces], fine: Sequence[str]
+) -> Background:
+    """What to show beside a `cause` and its `sentence`. `fine` is what the checks have found sound."""
+    background = Background() if cause == NONE else evidence_beside(sentence, members, traces)
+    if cause in (UNKNOWN, quorum.slow.cause):
+        disks = ["disk speed"] if members and all(map(has_fast_disk, members)) else []
+        unread = tuple(unread_of(members, members))
+        return replace(background, recent=past_of(members), fine=(*disks, *fine), unread=unread)
+    if cause in (NONE, *(rule.cause for rule in OF_STALLS)):
+        local = [member for member in members if member.is_local]
+        return replace(background, recent=past_of(members), unread=tuple(unread_of(members, local or members)))
+    return background  # an outage has had stalls too, which are no news
 
 
 def diagnose(findings: Iterable[Finding], facts: Facts, *, checks_members: bool = True) -> Diagnosis:
@@ -109,7 +123,7 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
     for rule in order_for(facts):
         proofs = (finding for kind in rule.proven_by for finding in findings if finding.code == kind.code)
         if (proof := next(proofs, None)) is not None and all(kind.code in codes for kind in rule.needs):
-            if rule is quorum.slow and stalled is not None:
+            if stalled is not None and _is_explained_by_vitals(rule, proof, facts):
                 return stalled
             return _by_rule(rule, proof, findings, facts)
     worst = max(findings, key=_importance, default=None)
@@ -121,6 +135,14 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
     if unhealthy is not None and checks_members:
         return stalled if stalled is not None and _is_late_answer(unhealthy, facts) else unhealthy
     return stalled or _without_cause(findings, unhealthy.proof if unhealthy is not None else None, facts)
+
+
+def _is_explained_by_vitals(rule: Rule, proof: Finding, facts: Facts) -> bool:
+    """A slow member misses a deadline. One that runs, but is out of files, accepts no connection."""
+    is_running = rule is quorum.unreachable and proof.severity is Severity.WARNING
+    return rule is quorum.slow or (
+        is_running and any(one.sign is Sign.OPEN_FILES for one in find_symptoms(facts.vitals))
+    )
 
 
 def _is_late_answer(unhealthy: Diagnosis, facts: Facts) -> bool:
@@ -176,7 +198,7 @@ def sound_subjects(checks: Collection[Check], facts: Facts) -> tuple[str, ...]:
 
 
 def _importance(finding: Finding) -> tuple[Severity, bool, bool]:
-    return finding.severity, finding.code == backups.KEYS_GONE.code, finding.code not in PRECAUTIONS
+    return finding.severity, finding.code == backups.KEYS_GONE.code, finding.code != disk.MODE_TOO_OPEN.code
 
 
 def _explain(finding: Finding) -> Command:
@@ -275,6 +297,9 @@ def _by_rule(rule: Rule, proof: Finding, findings: tuple[Finding, ...], facts: F
 
 def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     refused = [finding for finding in findings if finding.severity is Severity.ERROR]
+    if not refused and findings and findings[0].code == releases.RELEASE_DEFECT.code:
+        risk = f"Install a newer patch release before etcd {facts.upgrade_to}"
+        return Diagnosis(findings[0].code, risk, findings, findings[0], decision=findings[0].remedy)
     if not refused and findings:
         unknown = f"Not checked: it is unknown whether etcd {facts.upgrade_to} starts here"
         return Diagnosis(installation.CHECK_NOT_RUN.code, unknown, findings, findings[0], decision=findings[0].remedy)
@@ -296,6 +321,7 @@ def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
 def _advised(diagnosis: Diagnosis, given: Advice, explained: set[str]) -> Diagnosis:
     """Add the advice. It replaces the general remedies of the findings that it explains, which might contradict it."""
     if isinstance(given, Unknown):
+        diagnosis = replace(diagnosis, is_unfinished=not given.is_of_peers)
         given = Decision(f"find out {given.what}, then run doctor again before you change anything", given.look, given)
     if isinstance(given, Repair):
         cause = options("--cause", [] if given.is_safe else [diagnosis.cause])

@@ -99,6 +99,7 @@ class Peer:
     listens: bool
     answer: Maybe[Answer]
     is_unstarted: bool = False
+    peer_url: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -240,11 +241,12 @@ class LargeKey(NamedTuple):
 
 
 class PrivatePath(NamedTuple):
-    """A file or directory that only its owner should read."""
+    """A file or directory that only its owner should read. It `is_shielded` if other users gain nothing from its mode."""
 
     path: Path
     what: str
     mode: int
+    is_shielded: bool = False
 
 
 class ClosedPath(NamedTuple):
@@ -297,6 +299,8 @@ class Facts:
     release: str = ""
     changed: datetime | None = None
     """When somebody last changed etcd's settings, its certificates, its program or the owner of its data."""
+    newer_files: tuple[Path, ...] = ()
+    """The settings and certificates that have changed since etcd's process began."""
     program_problem: str = ""
     masked_unit: Path | None = None
     moved_manifest: Path | None = None
@@ -375,6 +379,8 @@ class Facts:
     peers: tuple[Peer, ...] = ()
     wrong_certificates: tuple[FailedHandshake, ...] = ()
     """The connections to other members that fail because of their peer certificates."""
+    lost_connections: Maybe[Mapping[str, int]] = field(default_factory=dict)
+    """By the name of a member: how many of doctor's attempts to connect were lost, although others succeeded."""
     compared: Maybe[ClusterState] | None = None
     """The data of this host's member and of the others, if they serve without it."""
     saved: Maybe[ClusterState] | None = None

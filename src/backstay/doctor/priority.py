@@ -84,6 +84,7 @@ RULES = (
     # No recovery can start an etcd without its certificates, its ports and the lock of its database.
     tls.expired,
     tls.not_yet_valid,
+    tls.old_authority,
     tls.wrong,
     process.suspended,
     network.port_taken,
@@ -126,6 +127,7 @@ RULES = (
     members.cannot_join,
     disk.too_slow,
     data.log_empty,
+    network.lossy,
     network.blocked,
     quorum.moved,
     quorum.added_member_is_missing,
@@ -172,17 +174,6 @@ SYMPTOMS = frozenset(
     )
 )
 """The findings that follow from any cause."""
-
-PRECAUTIONS = frozenset(
-    kind.code
-    for kind in (
-        members.MANIFEST_UNSEALED,
-        disk.MODE_TOO_OPEN,
-        releases.RELEASE_DEFECT,
-        releases.V2_CONTENT_AHEAD,
-    )
-)
-"""The warnings that many a healthy cluster has from its first day. Every other warning is more important."""
 
 _BLOCK_A_RECOVERY = ("image-missing", "kubelet-fails", "disk-full", "disk-read-only", "inodes-gone", "database-locked")
 _BLOCK_A_START = ("settings-wrong", "owner-wrong", "out-of-memory", "port-taken")

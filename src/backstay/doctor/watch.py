@@ -5,15 +5,19 @@ Nobody has asked, so the watch is more patient than `doctor`. A reboot or one st
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
+from backstay import errors
 from backstay.doctor.facts import Facts
-from backstay.doctor.subjects import disk, quorum, quota, stalls, tls
-from backstay.doctor.vitals.ailments import Course, find_ailments
+from backstay.doctor.subjects import disk, process, quorum, quota, stalls, tls
+from backstay.doctor.vitals.ailments import find_ailments
+from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_sample
 from backstay.doctor.vitals.member import HOUR
 from backstay.errors.findings import Finding, FindingKind
+from backstay.etcd.connection_options import share_an_endpoint
 from backstay.text.values import hex_id
 
 ABSENCE_SECONDS = 15 * 60
@@ -82,13 +86,14 @@ def _troubles(facts: Facts) -> Iterator[tuple[Finding, float]]:
     for check in (disk.space, quota.quota, quota.alarms, tls.certificates):
         yield from ((finding, 0) for finding in check.examine(facts) if finding.code in _OF_HOST | _OF_DATABASE)
     yield from ((finding, ABSENCE_SECONDS) for finding in _absences(facts))
+    yield from _refusals(facts)
     for ailment in find_ailments(facts.vitals):
         if ailment.course is not Course.OVER:
             yield stalls.finding_of(ailment), 0 if ailment.course is Course.REPEATED else STALL_SECONDS
 
 
 def _absences(facts: Facts) -> Iterator[Finding]:
-    """A member that does not answer this host is not away as long as the others are connected to it."""
+    """A member that does not answer this host is away, unless the metrics of another show a connection to it."""
     if facts.live is None:
         return
     answering = {hex_id(status.header.member_id) for _, status in facts.live.statuses}
@@ -96,10 +101,27 @@ def _absences(facts: Facts) -> Iterator[Finding]:
     yield from (finding for finding in quorum.members.examine(facts) if finding.code == wanted.code)
     readings = [member.reading for member in facts.vitals if member.reading is not None]
     present = answering.union(*(reading.connected for reading in readings))
-    for member in facts.live.members if readings else ():
-        if hex_id(member.member_id) not in present and not member.is_learner:
-            name = member.name or hex_id(member.member_id)
-            yield quorum.MEMBER_UNREACHABLE.at(f"member {name}", "it answers neither this host nor the other members")
+    silent = [
+        str(one.endpoint) for one in facts.live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)
+    ]
+    for member in facts.live.members:
+        if hex_id(member.member_id) in present or member.is_learner:
+            continue
+        subject = f"member {member.name or hex_id(member.member_id)}"
+        if readings:
+            yield quorum.MEMBER_UNREACHABLE.at(subject, "it answers neither this host nor the other members")
+        elif not member.client_urls or share_an_endpoint(silent, member.client_urls):
+            yield quorum.MEMBER_UNREACHABLE.at(subject, "it does not answer this host")
+
+
+def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:
+    """If every member refuses us, etcd's health is unknown. A wrong password is left to the alert about the backups."""
+    if facts.live is None or facts.live.statuses:
+        return
+    for health in facts.live.healths:
+        if isinstance(problem := health.problem, process.REFUSALS):
+            finding = process.CREDENTIALS_REFUSED.at(f"member {health.endpoint}", problem.why or problem.what)
+            yield finding, ABSENCE_SECONDS if isinstance(problem, errors.EndpointTls) else math.inf
 
 
 def _settling(history: WatchHistory, sample: Sample) -> Iterator[tuple[str, Sighting]]:

@@ -137,6 +137,10 @@ class UnitControl(Protocol):
         """The state of `unit`; unknown if the manager does not answer. It never raises."""
         ...
 
+    def restarts(self, unit: str) -> int:
+        """How often the manager has restarted the unit by itself; 0 if that is unknown."""
+        ...
+
     def stop(self, unit: str) -> None:
         """Stop the unit, and wait until it has stopped. Raises `HOST_REFUSED`."""
         ...

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import pairwise
+from typing import NamedTuple
 
 LONGEST = 300
 """Longer messages are cut after this number of characters."""
@@ -16,15 +17,15 @@ SHORT_LIFE_SECONDS = 600
 """If etcd does not serve within some minutes after its start, the kubelet or systemd ends it."""
 BEGINS = re.compile(r"starting an etcd server|etcd Version: ")
 SERVES = "ready to serve client requests"
-SIGNAL = re.compile(r"received (?:\w+ )?signal[;,] shutting down")
+FATAL = re.compile(r'"level":"(?:fatal|panic)"| C \| |^panic: |^fatal error: |level=fatal ')
+OUT_OF_MEMORY = "the kernel has killed it for lack of memory"
 
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\S+ (?:std(?:err|out) [FP] )?")
 """The time that the container runtime or the journal has put before a line."""
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)")
-_LOCAL_TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
 _TIME_OF_3_4 = re.compile(r"(?:raft)?(\d{4}[-/]\d\d[-/]\d\d \d\d:\d\d:\d\d(?:\.\d+)?)")
 _PANIC = re.compile(r'"level":"panic".*?"msg":"([^"]*)"')
-_FATAL = re.compile(r'level=(?:fatal|panic) msg="((?:[^"\\]|\\.)*)"')
+_FATAL_OF_SERVER = re.compile(r'level=(?:fatal|panic) msg="((?:[^"\\]|\\.)*)"')
 _GO_STRUCT = re.compile(r" ?\{ClusterID:.*\}")
 _ERROR = re.compile(
     r'"level":"(?:error|fatal|panic)"| [EC] \| |panic: |fatal error: |response from daemon: | level=(?:fatal|panic) '
@@ -34,6 +35,35 @@ _NO_ERROR = re.compile(r"setting up serving from embedded etcd failed|use of clo
 """etcd logs the first two when a signal ends it, and docker the last when a unit deletes a container that does not exist."""
 _FAILED = re.compile(r"Main process exited, code=(?:exited, status=[1-9]|dumped)")
 _OF_SYSTEMD = re.compile(r"^(?:Start|Stopp|Failed to start|\S+\.service: )")
+_ORDERLY_END = re.compile(r"received (?:\w+ )?signal[;,] shutting down|^Stopping ")
+_CLOSES = re.compile(r"closing etcd server|permanently removed")
+_KILLED_FOR_MEMORY = re.compile("OOM killer|oom-kill")
+_LINES_OF_A_START = 80
+"""etcd logs fewer lines than these before it says that it starts, although it logs each of its variables."""
+
+
+class DatedLine(NamedTuple):
+    """A line as etcd wrote it, and its time in seconds since 1970."""
+
+    time: float
+    text: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Life:
+    """One process of etcd in a log. `started` is None if the log begins later, and `replaced` if no process has followed."""
+
+    started: float | None
+    replaced: float | None
+    first_line: float
+    last_line: float
+    has_served: bool
+    has_error: bool
+    is_stopped: bool
+    """Whether another program has told it to end. etcd logs that only while it serves."""
+    has_closed: bool
+    last_words: str
+    """Why it has failed, if it or its supervisor has logged that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +137,7 @@ def parse_log(place: str, raw_lines: Sequence[str], modified: datetime | None = 
         place,
         tuple(lines),
         tuple(times),
-        killed=_killed(plain),
+        killed=_killed(lives_in(dated_lines(raw_lines))),
         has_served=first > 0,
         undated=undated,
         modified=modified,
@@ -126,7 +156,7 @@ def message_of(line: str) -> str:
 
 def fatal_text(line: str) -> str:
     """The message with which k3s, RKE2 or k0s ends; "" for other lines."""
-    found = _FATAL.search(line)
+    found = _FATAL_OF_SERVER.search(line)
     return found[1].replace('\\"', '"') if found is not None else ""
 
 
@@ -156,16 +186,53 @@ def plain_line(line: str) -> str:
     return line.replace('\\"', '"') if "component=etcd" in line else line
 
 
-def _killed(lines: Sequence[str]) -> int:
-    """etcd logs a signal only while it serves; before that, its log ends without an error. The latest run may still go on."""
-    begins = [number for number, line in enumerate(lines) if BEGINS.search(line)]
-    lives = [lines[start:end] for start, end in pairwise([*begins, len(lines)])]
+def dated_lines(raw_lines: Sequence[str]) -> list[DatedLine]:
+    """The lines from the first one with a time. A line without one, as of a panic, gets that of the line before it."""
+    lines = []
+    time = None
+    for raw in raw_lines:
+        if (time := time_of(raw) or time) is not None:
+            lines.append(DatedLine(time, plain_line(raw)))
+    return lines
+
+
+def lives_in(lines: Sequence[DatedLine]) -> list[Life]:
+    """The processes that have written a log, oldest first. Every count of restarts in a log comes from here."""
+    begins = [number for number, line in enumerate(lines) if BEGINS.search(line.text)]
+    earlier = lines[: begins[0]] if begins else lines
+    if len(earlier) > _LINES_OF_A_START or any(SERVES in line.text for line in earlier):
+        begins.insert(0, 0)
+    spans = pairwise([*begins, len(lines)])
+    return [_life_of(lines[start:end], lines[end].time if end < len(lines) else None) for start, end in spans]
+
+
+def _life_of(lines: Sequence[DatedLine], replaced: float | None) -> Life:
+    texts = [line.text for line in lines if '"level":"warn"' not in line.text]  # none is about a start or an end
+    started = lines[0].time if BEGINS.search(lines[0].text) else None
+    end = next(
+        (text for text in texts if _ORDERLY_END.search(text) or FATAL.search(text) or "Main process exited" in text), ""
+    )
+    is_stopped = _ORDERLY_END.search(end) is not None
+    last_words = "" if is_stopped else message_of(end)
+    return Life(
+        started=started,
+        replaced=replaced,
+        first_line=lines[0].time,
+        last_line=lines[-1].time,
+        has_served=started is None or any(SERVES in text for text in texts),
+        has_error=any(map(is_error, texts)),
+        is_stopped=is_stopped,
+        has_closed=any(map(_CLOSES.search, texts)) and not FATAL.search(end),
+        last_words=OUT_OF_MEMORY if any(map(_KILLED_FOR_MEMORY.search, texts)) else last_words,
+    )
+
+
+def _killed(lives: Sequence[Life]) -> int:
+    """How many of the last processes were ended soon after their start. The newest one may still run."""
     count = 0
     for life in reversed(lives):
-        times = [datetime.fromisoformat(found[0]) for line in life if (found := _LOCAL_TIME.search(line))]
-        is_short = bool(times) and (times[-1] - times[0]).total_seconds() < SHORT_LIFE_SECONDS
-        has_signal = any(map(SIGNAL.search, life))
-        if not is_short or (any(map(is_error, life)) and not has_signal):
+        is_short = life.started is not None and life.last_line - life.started < SHORT_LIFE_SECONDS
+        if not is_short or (life.has_error and not life.is_stopped):
             break
-        count += has_signal or life is not lives[-1]
+        count += life.is_stopped or life.replaced is not None
     return count

@@ -59,6 +59,10 @@ class Systemd:
             look=suggest(READ_ONLY, "systemctl status {}", unit),
         )
 
+    def restarts(self, unit: str) -> int:
+        count = self._run("show", "--property=NRestarts", unit).stdout.strip().removeprefix("NRestarts=")
+        return int(count) if count.isdecimal() else 0
+
     def stop(self, unit: str) -> None:
         self._act("stop", unit)
 

@@ -20,15 +20,18 @@ from backstay.doctor.diagnosis import (
     main_warning,
     sound_subjects,
 )
+from backstay.doctor.evidence import Background, Traces, traces_of
 from backstay.doctor.facts import Facts
 from backstay.doctor.priority import RULES
 from backstay.doctor.probes.gather import Search, gather
-from backstay.doctor.subjects import network, quorum, stalls
+from backstay.doctor.subjects import disk, network, quorum, stalls
 from backstay.doctor.subjects.installation import recovery_open
 from backstay.doctor.subjects.members import two_clusters
 from backstay.doctor.subjects.quorum import diverged
-from backstay.doctor.vitals.ailments import Ailment, Cause, Course, find_ailments
+from backstay.doctor.vitals.ailments import Ailment, Cause, find_ailments
+from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.member import Vitals
+from backstay.doctor.vitals.symptoms import Sign
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest, suggests
@@ -57,9 +60,10 @@ from backstay.verdict.verdicts import Conflict
 SERVES, RUNS, DOWN = "serves", "does not serve", "down"
 API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
 
-_UNEXPLAINED = (NONE, quorum.slow.cause)
+_UNEXPLAINED = (NONE, quorum.slow.cause, disk.CHECKS_UNFINISHED.code)
 _OF_THE_NETWORK = (quorum.lost.cause, network.blocked.cause)
 """The causes that a running member finds if only the other members are missing."""
+_ONLY_SYMPTOMS = (*_UNEXPLAINED, *_OF_THE_NETWORK, stalls.unstable.cause, quorum.NOT_HEALTHY.code)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,6 +95,8 @@ class HostDiagnosis:
     vitals: tuple[Vitals, ...] = ()
     """The vital signs of all members, as this host has seen them. `with_stalls` judges them together."""
     fine: tuple[str, ...] = ()
+    traces: Traces | None = None
+    is_unfinished: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,7 +109,7 @@ class ClusterDiagnosis:
     next_command: str = ""
     severity: Severity
     hosts: tuple[HostDiagnosis, ...]
-    background: stalls.Background = field(default_factory=stalls.Background)
+    background: Background = field(default_factory=Background)
 
 
 def examine_host(
@@ -154,6 +160,8 @@ def examine_host(
         findings=diagnosis.findings,
         vitals=facts.vitals,
         fine=sound_subjects(own_checks, facts),
+        traces=traces_of(facts),
+        is_unfinished=diagnosis.is_unfinished,
     )
 
 
@@ -204,6 +212,14 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
         case verdicts.Choose(Conflict.CLUSTERS, members=serving):
             hosts = " and ".join(cluster[0].host for cluster in serving_clusters(serving))
             return answer(cause=two_clusters.cause, sentence=f"{hosts} serve different clusters", next_command=recover)
+        case _ if lossy := _behind_lossy_link(rows):
+            return answer(
+                cause=lossy.cause,
+                sentence=f"{lossy.host}: {lossy.sentence}",
+                decision=lossy.decision,
+                next_command=lossy.next_command_by_ssh,
+                severity=max(row.severity for row in rows),
+            )
         case verdicts.Reconnect(cut_off) if links := describe_links(state.members):
             return answer(
                 cause=network.blocked.cause,
@@ -230,9 +246,10 @@ def with_stalls(diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailm
     homes = {member.id: host for member, host in views if member.is_local}
     rows = {row.host: row for row in diagnosis.hosts}
     for ailment in find_ailments(members):
-        # A member that stands still now and then has looked unreachable to some hosts.
+        # A member that stands still now and then, or is out of files, has looked unreachable to some hosts.
         are_all_up = ailment.course is Course.OBSERVED and len(members) >= len(rows)
-        explained = (*_UNEXPLAINED, *(_OF_THE_NETWORK if are_all_up and ailment.cause is Cause.PROCESS else ()))
+        looks_blocked = are_all_up and (ailment.cause is Cause.PROCESS or ailment.sign is Sign.OPEN_FILES)
+        explained = (*_UNEXPLAINED, *(_OF_THE_NETWORK if looks_blocked else ()))
         if are_all_up and ailment.member is not None and diagnosis.severity is not Severity.ERROR:
             explained += (stalls.unstable.cause,)  # a slow member has answered too late for one host
         finding, home = stalls.finding_of(ailment), homes.get(ailment.member.id) if ailment.member else None
@@ -251,7 +268,17 @@ def with_stalls(diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailm
             diagnosis = replace(diagnosis, sentence=all_clear([finding]))
         rows[row.host], diagnosis = row, replace(diagnosis, severity=max(diagnosis.severity, finding.severity))
     fine = [subject for subject in diagnosis.hosts[0].fine if all(subject in row.fine for row in diagnosis.hosts)]
-    return replace(diagnosis, hosts=tuple(rows.values()), background=background_for(diagnosis.cause, members, fine))
+    traces = [row.traces for row in diagnosis.hosts if row.traces is not None]
+    background = background_for(diagnosis.cause, diagnosis.sentence, members, traces, fine)
+    return replace(diagnosis, hosts=tuple(rows.values()), background=background)
+
+
+def _behind_lossy_link(rows: Sequence[HostDiagnosis]) -> HostDiagnosis | None:
+    """The host with the most lossy links, unless a host has another cause. Such a link looks like a firewall at times."""
+    causes = [row for row in rows if row.cause not in _ONLY_SYMPTOMS]
+    if any(row.cause != network.lossy.cause for row in causes):
+        return None
+    return max(causes, key=lambda row: sum(one.code == network.PACKET_LOSS.code for one in row.findings), default=None)
 
 
 def _look_by_ssh(row: HostDiagnosis, ailment: Ailment) -> str:
@@ -271,6 +298,9 @@ def _by_rows(
     """The answer of the most urgent row. The `concerned` members come first. If the verdict `needs_data`, it is a recovery."""
     recover, urgent = suggest(OWN, "backstay recover {}", hosts_option), {member.host for member in concerned}
     first = min(rows, key=lambda row: (row.state != UNKNOWN, row.host not in urgent, *_urgency(row)))
+    if first.is_unfinished:  # a timeout is no measurement, so it must not displace what other hosts have found
+        proven = (row for row in rows if not row.is_unfinished and row.cause not in _ONLY_SYMPTOMS)
+        first = min((row for row in proven if row.severity >= first.severity), key=_urgency, default=first)
     answer = partial(ClusterDiagnosis, severity=max(row.severity for row in rows), hosts=tuple(rows))
     if first.cause == NONE and isinstance(verdict, verdicts.Healthy):
         warning = main_warning(finding for row in rows for finding in row.findings)

@@ -15,7 +15,7 @@ _READING = (
     r"cat|df|diff|du|findmnt|fuser|getent|grep|head|id|journalctl(?!.* --(vacuum|rotate))|ls|lsblk|lsof|namei|ps|ss|stat|tail|top",
     r"sort|test|sysctl [\w.{}]+$|uptime|free|iostat",
     r"ping|nc -z\w*|dmesg(?!.* -[cC])|date$|timedatectl( status)?$|chronyc (tracking|sources)",
-    r"ip (-\S+ )*(addr(ess)?|route)( show| get|$)",
+    r"ip (-\S+ )*(addr(ess)?|route|link)( show| get|$)",
     r"openssl (x509 .*-noout|s_client|verify)",
     r"systemctl (--\S+ )*(status|cat|show|is-active|list-\S+)",
     r"(docker|podman|nerdctl|crictl) (logs|ps|inspect|images|info)",

@@ -53,6 +53,9 @@ class Units:
     def __init__(self, host: HostOfFiles) -> None:
         self._host = host
 
+    def restarts(self, unit: str) -> int:
+        return 0
+
     def state(self, unit: str) -> UnitState:
         return UnitState.ACTIVE if self._host.running else UnitState.INACTIVE
 

@@ -26,6 +26,9 @@ class Units:
         self.calls: list[str] = []
         self.reload()
 
+    def restarts(self, unit: str) -> int:
+        return 0
+
     def state(self, unit: str) -> UnitState:
         if unit != "etcd.service":
             return UnitState.ABSENT

@@ -30,7 +30,7 @@ from backstay.doctor.facts import (
 from backstay.errors import findings
 from backstay.errors.findings import Severity
 from backstay.errors.unknown import Unknown
-from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import Alarm, AlarmType, Header
 from backstay.formats.membership import Member as RaftMember
@@ -202,6 +202,13 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         outdated_pods=("kube-scheduler",),
         discovery=Discovery((), None, (), (), static_pods=(StaticPod(Path("/m"), "s", frozenset({"kube-scheduler"})),)),
     ),
+    "authority-not-loaded": lambda: facts(
+        installation=replace(INSTALLATION, paths={"trusted-ca-file": Path("/ca.crt")}),
+        options=ConnectionOptions.of(INSTALLATION.client_urls, INSTALLATION.credentials),
+        live=live([no_answer(errors.ENDPOINT_TLS)]),
+        newer_files=(Path("/ca.crt"),),
+    ),
+    "packet-loss": lambda: facts(lost_connections={"cp3": 11}),
     "credentials-refused": lambda: facts(live=live([no_answer(errors.ENDPOINT_TLS)])),
     "database-damaged": lambda: stored(findings=(DAMAGE,)),
     "check-not-run": lambda: stored(problem=errors.SOURCE_UNREADABLE.error("may not be read")),

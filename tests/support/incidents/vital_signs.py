@@ -73,11 +73,11 @@ def watched(gain: Counters | None = None, **seen: Any) -> tuple[Vitals, ...]:
     return first, replace(second, observation=Observation(period=period, **seen)), third
 
 
-def logged(*lines: tuple[float, str], restarts: int = 0) -> tuple[Vitals, ...]:
+def logged(*lines: tuple[float, str], **known: Any) -> tuple[Vitals, ...]:
     """cp2 has logged these lines, so many seconds ago."""
     first, second, third = gained({}, {}, {})
     raw = [f"{(NOW - timedelta(seconds=ago)).isoformat()} stderr F {text}" for ago, text in ((MONTH, ""), *lines)]
-    return first, replace(second, log=read_events(raw, TIME - HOUR, TIME, restarts=restarts)), third
+    return first, replace(second, log=read_events(raw, TIME - HOUR, TIME, **known)), third
 
 
 def lives(count: int, last_words: str = "", *, serves: bool = True) -> Iterator[tuple[float, str]]:

@@ -27,7 +27,7 @@ def test_a_member_that_is_listed_twice_is_the_cause_and_the_advice_ends() -> Non
 @pytest.mark.parametrize(("ids", "cause"), [([2], "none"), ([2, 9], "upgrade-refused")])
 def test_former_members_in_the_database_prevent_the_upgrade_to_3_6(ids: list[int], cause: str, runs: bool) -> None:
     history = History(members=tuple(Member(each, ("https://10.0.0.1:2380",)) for each in ids))
-    of = facts(release="3.5.1", upgrade_to="3.6", history=history, live=live([health()]) if runs else None)
+    of = facts(release="3.5.35", upgrade_to="3.6", history=history, live=live([health()]) if runs else None)
     assert diagnose_with([releases.upgrade], of).cause == cause
 
 

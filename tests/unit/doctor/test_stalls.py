@@ -14,8 +14,9 @@ from backstay.cli.output.diagnosis import as_text
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose_with
 from backstay.doctor.facts import Facts
-from backstay.doctor.vitals.ailments import Course, find_ailments
+from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Counters, Reading, period_until, reading_of
+from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.log_events import EventKind, read_events
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors.findings import Severity
@@ -118,7 +119,7 @@ def test_a_heartbeat_that_waits_for_a_sync_is_no_pause() -> None:
 def test_heavy_requests_are_named_by_their_keys_unless_they_are_rare_or_pages(line: str) -> None:
     assert "for /pods/" in screen(facts(vitals=logged(*((ago, line) for ago in range(20, 0, -1)))))
     assert find_ailments(logged(*((ago, line) for ago in range(3000, 0, -60)))) == []
-    assert find_ailments(logged(*((ago, line.replace("/pods/", f"/pods/{ago}")) for ago in range(20, 0, -1)))) == []
+    assert warned(logged(*((ago, line.replace("/pods/", f"/pods/{ago}")) for ago in range(20, 0, -1)))) == ["unknown"]
 
 
 @pytest.mark.parametrize(
@@ -137,7 +138,7 @@ def test_crashes_are_named_with_their_reason(last_words: str, reason: str) -> No
 
 
 def test_a_stop_and_a_failed_start_are_no_crashes() -> None:
-    assert find_ailments(logged(*lives(5, "received signal; shutting down"), restarts=4)) == []
+    assert find_ailments(logged(*lives(4, "received signal; shutting down"), restarts=3)) == []
     assert find_ailments(logged(*lives(5, "panic: invalid page", serves=False), restarts=4)) == []
 
 
@@ -147,7 +148,7 @@ def test_the_kubelets_count_stands_for_the_logs_that_it_has_deleted() -> None:
 
 
 def test_without_a_log_only_starts_beyond_a_rolling_restart_count() -> None:
-    readings = (Reading(time=TIME - ago, started=TIME - ago - 60, counters=Counters()) for ago in THRICE)
+    readings = (Reading(time=TIME - ago, started=TIME - ago - 60, counters=Counters()) for ago in (*THRICE, 500))
     periods = tuple(period_until(reading, None) for reading in readings)
     first, *others = gained({}, {}, {})
     assert warned([replace(first, periods=periods), *others]) == ["unknown"]
@@ -157,7 +158,7 @@ def test_without_a_log_only_starts_beyond_a_rolling_restart_count() -> None:
 def test_a_slow_way_from_doctor_blames_no_member() -> None:
     assert warned(watched(answers=(0.4,) * 7, reads=(0.41,) * 7)) == []
     members = watched(answers=(0.001, 2.4, 0.001, 2.5), reads=(0.002,) * 4)
-    assert warned([replace(one, observation=members[1].observation) for one in members]) == []
+    assert warned([replace(one, observation=members[1].observation) for one in members]) == ["unknown"]
 
 
 def test_reads_that_may_wait_for_a_disk_do_not_blame_the_network() -> None:
@@ -174,7 +175,7 @@ def test_waiting_for_a_processor_counts_only_if_it_does_harm() -> None:
 def test_an_unknown_cause_comes_with_what_was_seen_what_is_sound_and_what_was_not_read() -> None:
     mismatch = '{"level":"warn","msg":"request cluster ID mismatch"}'
     assert screen(facts(vitals=logged(*((ago, line) for ago in THRICE for line in (ELECTED, mismatch))))).startswith(
-        "CAUSE: unknown SEEN: the cluster: 3 elections in the last hour "
+        "CAUSE: unknown SEEN: 3 elections in the last hour "
         "FINE: disk speed, disk space, quota, certificates, clock "
         'LOG: 3 times "request cluster ID mismatch" on cp2, last at 18:13 UTC '
         "NOTE: doctor could not read etcd's log on cp1 and cp3"

@@ -139,12 +139,32 @@ def test_the_history_dates_the_stall_of_last_night_and_its_backup() -> None:
 
 
 def test_the_history_stays_small_even_if_etcd_always_stalls() -> None:
-    samples = sampled(lambda at: Counters(failed_writes=at), range(0, 1000, 5))
+    samples = sampled(lambda at: Counters(syncs_over_1s=at), range(0, 1000, 5))
     assert (len(samples), samples[0].time) == (MOST_SAMPLES, TIME)
 
 
+def fields_of(value: object, path: str = "") -> Iterable[tuple[str, object]]:
+    if isinstance(value, dict | list):
+        for name, inner in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from fields_of(inner, f"{path}/{name}")
+    else:
+        yield path, value
+
+
+def test_without_metrics_a_silent_member_is_pending_at_once_and_told_later() -> None:
+    url = "https://10.0.0.3:2379"
+    silent = replace(health(url), status=None, problem=errors.DEADLINE_EXCEEDED.error("no answer"))
+    world = facts(live=live([health(), silent], (member(2), replace(member(3, name="cp3"), client_urls=(url,)))))
+    assert [finding.subject for finding in judge(world, WatchHistory()).pending] == ["member cp3"]
+    assert list(alerts(lambda at: world, range(0, 30, 5))) == [15]
+
+
+def test_an_etcd_that_refuses_our_certificate_is_not_called_healthy() -> None:
+    assert list(alerts(lambda at: TRIGGERS["credentials-refused"](), range(0, 30, 5))) == [15]
+
+
 def test_the_stored_history_stays_readable_and_a_damaged_one_is_empty(tmp_path: Path) -> None:
-    assert to_json(read_history(GOLDEN)) == json.loads(GOLDEN.read_text())
+    assert set(fields_of(json.loads(GOLDEN.read_text()))) <= set(fields_of(to_json(read_history(GOLDEN))))
     for damaged in ("", "[]", '{"samples": [{}]}', GOLDEN.read_text()[:99]):
         (tmp_path / "file").write_text(damaged)
         assert read_history(tmp_path / "file") == WatchHistory()

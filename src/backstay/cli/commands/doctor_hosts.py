@@ -16,7 +16,6 @@ from backstay.cli.output.diagnosis import background_data, background_lines, lab
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.tables import columns, printable
 from backstay.doctor.diagnosis import NONE, main_warning
-from backstay.doctor.priority import PRECAUTIONS
 from backstay.doctor.rule import Check
 from backstay.doctor.subjects import stalls
 from backstay.errors import ExitStatus
@@ -98,7 +97,7 @@ def _row_plain(row: HostDiagnosis) -> dict[str, object]:
     fields = {
         name: value
         for name, value in asdict(row).items()
-        if name not in ("next_command_by_ssh", "needs_other_hosts", "seen", "vitals", "fine")
+        if name not in ("next_command_by_ssh", "needs_other_hosts", "seen", "vitals", "fine", "traces", "is_unfinished")
     }
     return {**fields, "severity": row.severity.name.lower(), "findings": findings_plain(row.findings)}
 
@@ -115,7 +114,7 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
         *labelled(label, diagnosis.sentence, 6),
         *labelled("WARN", _main_warning(diagnosis), 4),
         *background_lines(diagnosis.background),
-        *labelled("TO DO", diagnosis.decision, 6),
+        *labelled("TO DO", diagnosis.decision or _remedy_of_warning(diagnosis), 6),
         *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 3),
     ]
     if diagnosis.next_command:
@@ -126,9 +125,14 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
 def _problem(row: HostDiagnosis) -> str:
     if row.cause != NONE:
         return row.cause
-    left_out = {*PRECAUTIONS, *(kind.code for kind in stalls.KINDS.values())}  # a stall of this host would be its cause
+    left_out = {kind.code for kind in stalls.KINDS.values()}  # a stall of this host would be its cause
     warning = main_warning(finding for finding in row.findings if finding.code not in left_out)
     return warning.code if warning is not None else NONE
+
+
+def _remedy_of_warning(diagnosis: ClusterDiagnosis) -> str:
+    warning = main_warning(finding for row in diagnosis.hosts for finding in row.findings)
+    return warning.remedy if warning is not None and diagnosis.cause == NONE else ""
 
 
 def _main_warning(diagnosis: ClusterDiagnosis) -> str:

@@ -10,11 +10,12 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import from_here, paragraph, width, wrapped
 from backstay.cli.output.tables import printable
 from backstay.doctor.diagnosis import NONE, UNKNOWN, Diagnosis, main_warning
+from backstay.doctor.evidence import Background
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.executor import Outcome
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
-from backstay.doctor.subjects.stalls import RECENT_STALL, Background
+from backstay.doctor.subjects.stalls import ETCD_UNSTABLE, RECENT_STALL
 from backstay.errors.findings import Finding, Severity, catalogue
 from backstay.errors.suggest import fragment
 from backstay.errors.unknown import known
@@ -45,7 +46,7 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
         *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),
         *labelled(
             "SEEN" if diagnosis.cause == UNKNOWN else "PROOF",
-            diagnosis.proof.sentence if diagnosis.proof is not None else "",
+            _proof_text(diagnosis.proof),
             4 if outcome is None else 3,
         ),
         *labelled("WARN", warned, 4),
@@ -60,6 +61,12 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     return "\n\n".join(filter(None, (*details, "\n".join(answer))))
 
 
+def _proof_text(proof: Finding | None) -> str:
+    if proof is None:
+        return ""
+    return proof.evidence if proof.code == ETCD_UNSTABLE.code else proof.sentence  # symptoms name their members
+
+
 def _event_of(warning: Finding, facts: Facts) -> Event | None:
     events = find_events(known(facts.backup_troubles))
     return next((one for one in events if one.backup.is_deletion and one.sentence(facts.now) == warning.evidence), None)
@@ -72,10 +79,13 @@ def warning_text(warning: Finding) -> str:
 
 
 def background_lines(background: Background) -> Iterator[str]:
-    """What has happened before, what is sound, what the log complains about, and what could not be read."""
+    """The symptoms, the past, what is sound, the log, the changed files, and what could not be read."""
+    yield from labelled("SEEN", background.seen, 3)
     yield from labelled("PAST", "; ".join(background.recent), 3)
     yield from labelled("FINE", ", ".join(background.fine), 1)
-    yield from labelled("LOG", background.log, 2)
+    yield from labelled("LOG", background.log, 3)
+    if background.changed:
+        yield from labelled("FILES", f"changed since etcd started: {background.changed}", 2)
     if background.unread:
         yield from labelled("NOTE", f"doctor could not read {', nor '.join(background.unread)}", 2)
 
@@ -83,6 +93,8 @@ def background_lines(background: Background) -> Iterator[str]:
 def background_data(background: Background) -> dict[str, Plain]:
     """The same for JSON and YAML."""
     return {
+        "seen": background.seen or None,
+        "changed": background.changed or None,
         "recent": list(background.recent),
         "fine": list(background.fine),
         "log": background.log or None,

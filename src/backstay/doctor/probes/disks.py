@@ -36,7 +36,7 @@ def with_disks(facts: Facts, host: Host) -> Facts:
     """Add the facts about the disks and the files. Why etcd could not use them is examined only if it does not serve."""
     etcd, data_dir = facts.installation, facts.data_dir
     if data_dir is None:
-        return replace(facts, private_paths=tuple(private_paths(etcd, None)))
+        return replace(facts, private_paths=tuple(private_paths(etcd, None, host.root)))
     facts = replace(facts, data_disk=host.disk(data_dir))
     if etcd is None or facts.unreadable:
         return facts
@@ -46,7 +46,7 @@ def with_disks(facts: Facts, host: Host) -> Facts:
         wal_disk=host.disk(etcd.wal_dir) if etcd.wal_dir is not None else None,
         unmounted=unmounted(host, data_dir),
         is_system_disk=is_system and not facts.serves,
-        private_paths=tuple(private_paths(etcd, None if is_system else data_dir)),
+        private_paths=tuple(private_paths(etcd, None if is_system else data_dir, host.root)),
     )
     if facts.serves or is_system:
         return facts
@@ -73,7 +73,7 @@ def unmounted(host: Host, data_dir: Path) -> Path | None:
     return next((point for point in above if not os.path.ismount(point)), None)
 
 
-def private_paths(etcd: Installation | None, data_dir: Path | None) -> Iterator[PrivatePath]:
+def private_paths(etcd: Installation | None, data_dir: Path | None, root: Path) -> Iterator[PrivatePath]:
     """The data and the private keys with their modes. They give access to every Secret of the cluster."""
     wanted: dict[Path, str] = {}
     if data_dir is not None:
@@ -88,7 +88,21 @@ def private_paths(etcd: Installation | None, data_dir: Path | None) -> Iterator[
             mode = stat.S_IMODE(status.st_mode)
             # k0s writes its keys anew at each start, with this mode and the group root.
             if not (etcd is not None and is_of_k0s(etcd) and (what, mode, status.st_gid) == ("private key", 0o640, 0)):
-                yield PrivatePath(path, what, mode)
+                yield PrivatePath(path, what, mode, is_shielded=_is_shielded(path, root))
+
+
+def _is_shielded(path: Path, root: Path) -> bool:
+    """Whether other users can at most list `path`, or cannot pass a directory between `root` and it."""
+    harmful = stat.S_IWOTH if path.is_dir() else stat.S_IROTH | stat.S_IWOTH
+    parents = (parent for parent in path.resolve().parents if root.resolve() in parent.parents)
+    return not _rights_of_others(path) & harmful or any(not _rights_of_others(one) & stat.S_IXOTH for one in parents)
+
+
+def _rights_of_others(path: Path) -> int:
+    """The three bits of the mode that apply to somebody besides the owner and the group root."""
+    status = path.stat()
+    has_other_users = status.st_gid != 0 or _ACCESS_LIST in os.listxattr(path)
+    return (status.st_mode | (status.st_mode >> 3 if has_other_users else 0)) & stat.S_IRWXO
 
 
 def closed_paths(host: Host, etcd: Installation, data_dir: Path) -> Iterator[ClosedPath]:

@@ -118,7 +118,7 @@ def _of_files(facts: Facts, search: Search, host: Host, progress: Progress) -> F
         facts,
         data_dir=search.data_dir,
         data_disk=host.disk(search.data_dir),
-        private_paths=tuple(disks.private_paths(None, search.data_dir)),
+        private_paths=tuple(disks.private_paths(None, search.data_dir, search.data_dir.parent)),
         stored=stored,
         large_keys=backups.large_keys(stored, ()),
         history=store.history(search.data_dir, log_dir, whole=True) if search.upgrade_to else History(),
@@ -191,6 +191,8 @@ def _of_host(
         status = ready.result()
         last = replace(last, api_server=replace(last.api_server, ready=None if isinstance(status, Unknown) else status))
     last = replace(last, vitals=known(signs.result_or_error()))
+    losses = Probes(PROGRAM_SECONDS).start("the links to the other members", partial(peer_ports.losses, last))
+    last = replace(last, lost_connections=losses.result())
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return Probes(PROGRAM_SECONDS).start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
 

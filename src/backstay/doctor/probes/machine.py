@@ -49,6 +49,8 @@ _USUAL_PLACES_OF_MANIFESTS = ("/etc/kubernetes", "/root", "/tmp")
 _SYSTEMD_CGROUP = re.compile(r"^\s*SystemdCgroup\s*=\s*true\b", re.MULTILINE)
 _KUBEADM_KUBECONFIG = "/etc/kubernetes/controller-manager.conf"
 _CLOCK_STEP = timedelta(seconds=5)
+_START_SECONDS = 2
+"""The start of a process is not known more exactly."""
 _ELF = b"\x7fELF"
 _PROCESSORS = {3: "i686", 21: "ppc64le", 22: "s390x", 40: "armv7l", 62: "x86_64", 183: "aarch64", 243: "riscv64"}
 """Processors by their number in the header of an ELF file."""
@@ -137,6 +139,7 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         facts,
         release=release_of(etcd),
         changed=_last_change(etcd, etcd.data_dir),
+        newer_files=_newer_than_process(etcd, facts),
         program_problem="" if facts.serves else _why_not_started(host, etcd),
         has_no_container=not facts.serves and log_files.lacks_container(host, etcd),
     )
@@ -248,6 +251,25 @@ def _why_not_started(host: Host, installation: Installation) -> str:
         missing = f"Group={installation.group}" if is_group else f"User={installation.user}"
         return f"{missing} does not exist on this host"
     return why_not_run(installation.program) if installation.program is not None else ""
+
+
+def change_times(etcd: Installation) -> dict[Path, float]:
+    """When each file with etcd's settings, its certificates or its program was last changed, in seconds since 1970."""
+    settings = () if etcd.container else etcd.sources  # docker writes to them whenever the container ends
+    times = {}
+    for path in filter(None, (*settings, *etcd.paths.values(), etcd.program)):
+        with contextlib.suppress(OSError):
+            if path.is_file():
+                times[path] = path.stat().st_ctime
+    return times
+
+
+def _newer_than_process(etcd: Installation, facts: Facts) -> tuple[Path, ...]:
+    ages = [process.started_seconds_ago for process in facts.etcd_processes if process.started_seconds_ago is not None]
+    if not ages:
+        return ()
+    started = facts.now.timestamp() - min(ages)
+    return tuple(path for path, changed in change_times(etcd).items() if changed > started + _START_SECONDS)
 
 
 def _last_change(etcd: Installation, data_dir: Path) -> datetime | None:

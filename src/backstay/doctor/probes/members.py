@@ -258,7 +258,13 @@ def _peer(member: Member, etcd: Installation, why: str) -> Peer:
     url, name = client_url_of(member, etcd), name_of(member)
     host = host_of(next(iter(member.peer_urls), url))
     return Peer(
-        name, host, url, False, Unknown(f"the state of {name}", why, is_of_peers=True), is_unstarted=not member.name
+        name,
+        host,
+        url,
+        False,
+        Unknown(f"the state of {name}", why, is_of_peers=True),
+        is_unstarted=not member.name,
+        peer_url=next(iter(member.peer_urls), ""),
     )
 
 

@@ -5,8 +5,11 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 
 from backstay.cluster.peer_handshake import FailedHandshake, Fault, try_peer
+from backstay.cluster.port_probe import lost_connections
 from backstay.doctor.facts import Facts
+from backstay.doctor.vitals.symptoms import find_symptoms
 from backstay.host.discovery import HostFiles
+from backstay.https.loopback import is_loopback
 from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member
 
 
@@ -23,3 +26,13 @@ def wrong_certificates(facts: Facts) -> tuple[FailedHandshake, ...]:
     with ThreadPoolExecutor(thread_name_prefix="backstay-peer-ports") as pool:
         failures = pool.map(lambda urls: try_peer(urls, etcd, HostFiles(facts.root)), others)
         return tuple(failed for failed in failures if failed is not None and failed.fault is Fault.THEIR_CERTIFICATE)
+
+
+def losses(facts: Facts) -> dict[str, int]:
+    """The lost attempts to connect to each member on another machine. etcd logs each attempt, so a sound cluster is spared."""
+    live = facts.live
+    has_answered = live is not None and not live.was_late and not any(health.problem for health in live.healths)
+    is_connected = facts.compared is None and all(peer.listens for peer in facts.peers)
+    if not facts.etcd_processes or (has_answered and is_connected and not find_symptoms(facts.vitals)):
+        return {}
+    return {peer.name: lost_connections(peer.peer_url) for peer in facts.peers if not is_loopback(peer.host)}

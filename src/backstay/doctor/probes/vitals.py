@@ -6,6 +6,7 @@ import contextlib
 import logging
 import re
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -16,12 +17,15 @@ from typing import NamedTuple
 from backstay.doctor import service
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.probes.machine import change_times
 from backstay.doctor.repairs import journal as repair_journal
-from backstay.doctor.vitals.ailments import REPEATS, STALL_SECONDS, find_ailments
+from backstay.doctor.subjects.process import REFUSALS
+from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Reading, period_until, reading_of
+from backstay.doctor.vitals.episodes import REPEATS
 from backstay.doctor.vitals.history import periods_of
-from backstay.doctor.vitals.log_events import OUT_OF_MEMORY, Event, EventKind, RecentLog, read_events
-from backstay.doctor.vitals.member import HOUR, USUAL_HEARTBEAT_SECONDS, Observation, Vitals
+from backstay.doctor.vitals.log_events import Event, EventKind, RecentLog, read_events
+from backstay.doctor.vitals.member import HOUR, STALL_SECONDS, USUAL_HEARTBEAT_SECONDS, Observation, Vitals
 from backstay.errors import BackstayError
 from backstay.errors.known_values import with_known_values
 from backstay.errors.unknown import Unknown
@@ -34,11 +38,12 @@ from backstay.host import Host, kernel_load
 from backstay.host.discovery import Installation
 from backstay.host.discovery.urls import ADVERTISED, host_of, urls_of
 from backstay.host.interface import LOG_LINES
-from backstay.host.logs import SHORT_LIFE_SECONDS, parse_log, time_of
+from backstay.host.logs import OUT_OF_MEMORY, SHORT_LIFE_SECONDS, parse_log, time_of
 from backstay.host.member.find import Members
 from backstay.recover import journal as recovery_journal
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.wait import poll
+from backstay.text.plural import counted
 from backstay.text.values import hex_id
 
 _log = logging.getLogger(__name__)
@@ -61,6 +66,14 @@ class _Target(NamedTuple):
     vitals: Vitals
     options: ConnectionOptions
     metrics: Endpoint | None
+    answered: Endpoint
+
+
+class _Request(NamedTuple):
+    """One request of doctor. `failure` is why it has got no answer."""
+
+    seconds: float
+    failure: str = ""
 
 
 def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
@@ -88,7 +101,13 @@ def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
 
 
 def _joined(target: _Target, of_host: Vitals) -> _Target:
-    vitals = replace(target.vitals, log=of_host.log, log_command=of_host.log_command, pressure=of_host.pressure)
+    vitals = replace(
+        target.vitals,
+        log=of_host.log,
+        log_command=of_host.log_command,
+        pressure=of_host.pressure,
+        main_client=of_host.main_client,
+    )
     return target._replace(vitals=vitals)
 
 
@@ -129,7 +148,8 @@ def _targets(facts: Facts) -> Iterator[_Target]:
         advertised = own_urls_first(member.client_urls, member.peer_urls)[:1] if not is_asked_here else ()
         urls = [*advertised, str(health.endpoint)] if len(listed) > 1 else [str(health.endpoint), *advertised]
         endpoints = tuple(dict.fromkeys(map(Endpoint.parse, urls)))
-        yield _Target(vitals, replace(options, endpoints=endpoints), _http_endpoint(facts) if vitals.is_local else None)
+        metrics = _http_endpoint(facts) if vitals.is_local else None
+        yield _Target(vitals, replace(options, endpoints=endpoints), metrics, health.endpoint)
 
 
 def _http_endpoint(facts: Facts) -> Endpoint | None:
@@ -145,7 +165,7 @@ def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
         if (reading := _read_metrics(chosen, clock)) is not None:
             periods = tuple(periods_of(facts.samples, target.vitals.id, reading))
             return chosen._replace(vitals=replace(target.vitals, reading=reading, periods=periods))
-    return target
+    return target._replace(options=target.options.only(target.answered))
 
 
 def _read_metrics(target: _Target, clock: Clock) -> Reading | None:
@@ -158,17 +178,21 @@ def _read_metrics(target: _Target, clock: Clock) -> Reading | None:
 def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: Clock) -> _Target:
     """Time two kinds of request, side by side: a pause must not hide behind a slow read."""
     member = target.vitals
-    if len(target.options.endpoints) > 1:
-        return target  # it is unknown who would answer
     pids = [process.pid for process in facts.etcd_processes if member.is_local]
     waited, begun = kernel_load.processor_wait_seconds(host, pids), time.monotonic()
     with Client(target.options) as client, ThreadPoolExecutor(1, thread_name_prefix="backstay-reads") as pool:
         ask = partial(client.cluster.members, linearizable=False)
-        first = _seconds_of(ask)  # it also connects, so only a long wait counts
+        first = _time_once(ask)  # it also connects, so only a long wait counts
         reads = pool.submit(_timed, lambda: client.kv.range(b"health", keys_only=True), seconds)
-        answers = (*([first] if first >= STALL_SECONDS else []), *_timed(ask, seconds))
+        answers = (*([first] if first.seconds >= STALL_SECONDS else []), *_timed(ask, seconds))
     waited = kernel_load.processor_wait_seconds(host, pids) - waited
-    observation = Observation(answers=member.observation.answers + answers, reads=reads.result())
+    # A missed deadline shows a pause of at least that length, but not how long a read takes.
+    waits = tuple(one.seconds for one in answers if not one.failure or one.seconds >= STALL_SECONDS)
+    observation = Observation(
+        answers=member.observation.answers + waits,
+        reads=tuple(one.seconds for one in reads.result() if not one.failure),
+        failures=member.observation.failures + tuple(one.failure for one in (*answers, *reads.result()) if one.failure),
+    )
     if seconds == WATCH_SECONDS and pids:
         observation = replace(observation, processor_wait=waited / (time.monotonic() - begun))
     if seconds and member.reading is not None and (reading := _read_metrics(target, clock)) is not None:
@@ -177,17 +201,19 @@ def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: 
     return target._replace(vitals=replace(member, observation=observation, now=clock.now().timestamp()))
 
 
-def _timed(request: Callable[[], object], seconds: float) -> tuple[float, ...]:
+def _timed(request: Callable[[], object], seconds: float) -> tuple[_Request, ...]:
     """The times of a request that is repeated for so many `seconds`, and made at least once."""
-    return tuple(_seconds_of(request) for _ in poll(SystemClock(), timeout=seconds))
+    return tuple(_time_once(request) for _ in poll(SystemClock(), timeout=seconds))
 
 
-def _seconds_of(request: Callable[[], object]) -> float:
-    """A refusal is an answer too, and a missed deadline counts with its length."""
+def _time_once(request: Callable[[], object]) -> _Request:
     begun = time.monotonic()
-    with contextlib.suppress(BackstayError):
-        request()
-    return time.monotonic() - begun
+    try:
+        with contextlib.suppress(*REFUSALS):  # a refusal is an answer too
+            request()
+    except BackstayError as problem:
+        return _Request(time.monotonic() - begun, problem.why or problem.what)
+    return _Request(time.monotonic() - begun)
 
 
 def _has_had_delays(member: Vitals) -> bool:
@@ -195,7 +221,7 @@ def _has_had_delays(member: Vitals) -> bool:
         return False
     life = reading.counters
     signs = (life.syncs_over_100ms, life.slow_requests, life.failed_writes, life.elections, life.slow_round_trips)
-    return bool(reading.pending_writes) or any(signs)
+    return bool(reading.pending_writes or reading.open_requests or life.failed_requests) or any(signs)
 
 
 def _is_delayed(member: Vitals) -> bool:
@@ -206,7 +232,9 @@ def _is_delayed(member: Vitals) -> bool:
         is_stuck = member.reading.pending_writes and not gain.syncs
         if is_stuck or 4 * gain.syncs_over_100ms > gain.syncs or gain.slow_requests >= REPEATS or gain.failed_writes:
             return True
-    return sum(seen.pauses) >= STALL_SECONDS or median(seen.reads or [0]) >= _SLOW_SECONDS
+        if gain.failed_requests:
+            return True
+    return bool(seen.failures) or sum(seen.pauses) >= STALL_SECONDS or median(seen.reads or [0]) >= _SLOW_SECONDS
 
 
 def _is_defragmented(member: Vitals) -> bool:
@@ -218,18 +246,28 @@ def _with_host(member: Vitals, facts: Facts, host: Host) -> Vitals:
     """Add what only the member's own host knows."""
     if not member.is_local or (etcd := facts.installation) is None:
         return member
-    member = replace(member, pressure=kernel_load.pressure_text(host))
+    member = replace(member, pressure=kernel_load.pressure_text(host), main_client=_main_client(facts))
     found = Probes().start("etcd's log", lambda: _with_log(member, etcd, facts, host), calls_program=True).result()
     return member if isinstance(found, Unknown) else found
+
+
+def _main_client(facts: Facts) -> str:
+    clients = Counter(connection.remote_address for connection in facts.connections)
+    return "".join(f"{counted(count, 'connection')} from {address}" for address, count in clients.most_common(1))
 
 
 def _with_log(member: Vitals, etcd: Installation, facts: Facts, host: Host) -> Vitals:
     """The end of a quiet log covers the hour. What came before a recovery or a repair has been dealt with."""
     since = max(member.now - HOUR, _last_intervention(host, member.now))
+    ages = (process.started_seconds_ago for process in facts.processes if process.pid == 1)
+    booted = next((member.now - age for age in ages if age is not None), 0)
+    changed = max(change_times(etcd).values(), default=0)
     for lines in (LOG_LINES, MOST_LOG_LINES):
         if (tail := Members(host).of_installation(etcd).read_log(etcd, lines)) is None:
             return member
-        log = read_events(tail.lines, since, member.now + _CLOCK_SECONDS, restarts=tail.restarts)
+        log = read_events(
+            tail.lines, since, member.now + _CLOCK_SECONDS, restarts=tail.restarts, booted=booted, changed=changed
+        )
         place = tail.place
         if log.begins <= since:
             break

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 
 from backstay.doctor import service
 from backstay.doctor.facts import ClosedPath, Facts
@@ -242,11 +243,16 @@ def sync_latency(facts: Facts) -> Iterator[Finding]:
 
 @check("permissions", "modes of data and keys")
 def permissions(facts: Facts) -> Iterator[Finding]:
-    """Report every path that other users can use."""
+    """Report every path whose mode lets other users in. If something else keeps them out, that is a note."""
     for private in facts.private_paths:
         if private.mode & 0o077:
             evidence = f"mode is {private.mode:04o}, should be {private.mode & 0o700:04o}"
-            yield MODE_TOO_OPEN.at(f"{private.what} {private.path}", evidence)
+            found = MODE_TOO_OPEN.at(f"{private.what} {private.path}", evidence)
+            if private.is_shielded:
+                found = replace(
+                    found, severity=Severity.NOTE, evidence=f"{evidence}; no other user can reach the content now"
+                )
+            yield found
 
 
 @check("owners", "files that etcd's user cannot open")

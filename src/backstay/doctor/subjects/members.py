@@ -63,7 +63,7 @@ MEMBER_REMOVED = declare(
 )
 MANIFEST_UNSEALED = declare(
     "manifest-unsealed",
-    Severity.WARNING,
+    Severity.NOTE,
     "If this host loses its etcd data, its etcd may create a new, empty cluster beside the running one. The API server of "
     "this host then shows a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but is missing "
     "here. kubeadm can remove the flag at each upgrade.",

@@ -9,6 +9,7 @@ from datetime import timedelta
 from ipaddress import ip_address
 
 from backstay.cluster import flag_values
+from backstay.cluster.port_probe import LOSS_ATTEMPTS
 from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Move, Step, StopUnit
@@ -16,6 +17,7 @@ from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
+from backstay.errors.unknown import Unknown
 from backstay.host import Listener
 from backstay.host.discovery import HostFiles, InstallationKind, etcd_flags, systemd_unit
 from backstay.host.discovery.urls import (
@@ -71,6 +73,12 @@ PEERS_BLOCKED = declare(
     "Members of etcd run, but do not reach each other's peer port (usually 2380). Often a firewall allows only the client "
     "port.",
     OPEN_THE_PORTS,
+)
+PACKET_LOSS = declare(
+    "packet-loss",
+    Severity.WARNING,
+    "The network between the members loses packets. No port is closed, because some connections succeed.",
+    "look for a full or lossy link: errors and drops of the interfaces, a bad cable, or a full table of conntrack",
 )
 PEER_PORT_LOCAL = declare(
     "peer-port-local",
@@ -149,6 +157,12 @@ def connections(facts: Facts) -> Iterator[Finding]:
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None:
         return
+    losses = {} if isinstance(facts.lost_connections, Unknown) else facts.lost_connections
+    for name, lost in losses.items():
+        if lost > 1:
+            yield PACKET_LOSS.at(
+                f"the link from {etcd.name} to {name}", f"{lost} of {LOSS_ATTEMPTS} attempts to connect were lost"
+            )
     blocked = next((message_of(line) for line in reversed(facts.lines[-_NEWEST:]) if _BLOCKED.search(line)), "")
     for health in facts.live.cut_off if facts.live is not None else ():
         why = "it has no leader, but other members have one"
@@ -366,6 +380,12 @@ def name_unresolved(facts: Facts, proof: Finding) -> Advice:
     found = _NAME.search(proof.evidence)
     name = str(found[found.lastindex or 0]) if found is not None else Command("NAME")
     return Decision(proof.remedy, suggest(READ_ONLY, "getent hosts {}", name))
+
+
+@rule("slow-network", PACKET_LOSS, explains=(PEERS_BLOCKED,))
+def lossy(facts: Facts, proof: Finding) -> Advice:
+    """Show the counters of this host's interfaces."""
+    return Decision(proof.remedy, suggest(READ_ONLY, "ip -s link"))
 
 
 def show_firewall() -> Command:

@@ -12,7 +12,7 @@ from backstay.doctor.recovery import listed
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, advice, on_host, suggest
 from backstay.etcd.connection_options import Endpoint
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.host.logs import Log
@@ -299,6 +299,11 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
     hosts = [health.endpoint.host for health in healths if health.status is None]
     hosts = [host for host in hosts if host not in ("127.0.0.1", "localhost", "::1", *facts.addresses)]
     if hosts and all(any(peer.host == host and peer.listens for peer in facts.peers) for host in hosts):
+        if facts.examined_hosts > len(facts.peers):  # doctor runs there already
+            task = (
+                f"etcd runs on {listed(hosts)}, but does not answer other hosts: check its firewall and its connections"
+            )
+            return Decision(task, on_host(hosts[0], suggest(READ_ONLY, "ss -ltn")))
         task = advice(
             "etcd runs on {}, but does not answer this host: {}run doctor there, or open its client port",
             listed(hosts),

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.flag_table import Minor, minor_of, missing_in
 from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts, History
@@ -33,7 +34,7 @@ RELEASE_LOSES_DATA = declare(
 )
 RELEASE_DEFECT = declare(
     "release-defect",
-    Severity.WARNING,
+    Severity.NOTE,
     "This release of etcd has a known defect that can damage data or prevent an upgrade.",
     "upgrade to the newest patch release of the same minor version",
 )
@@ -68,7 +69,7 @@ V2_CONTENT = declare(
 )
 V2_CONTENT_AHEAD = declare(
     "v2-content-ahead",
-    Severity.WARNING,
+    Severity.NOTE,
     "The data still has keys of the old v2 API. The release of etcd that you run now accepts them, but etcd 3.6 refuses to "
     "start while they exist.",
     "before the upgrade to etcd 3.6, delete the v2 keys. To do so, run etcd with --enable-v2, and use etcdctl 3.5 with "
@@ -242,6 +243,17 @@ def upgrade(facts: Facts) -> Iterator[Finding]:
         yield replace(found, remedy=_WHILE_ETCD_RUNS[found.code])
     if isinstance(history, History) and (present or OLDEST_SUPPORTED) < (3, 6) <= wanted:
         yield from _outdated_members(history, facts)
+    if present is not None and wanted > present:
+        yield from _unsafe_origin(facts.release)
+
+
+def _unsafe_origin(release: str) -> Iterator[Finding]:
+    """A defect that is only a note on other days is a warning before the upgrade that it endangers."""
+    version = version_numbers(release)
+    for defect in DEFECTS:
+        if defect.story in (_TOO_OLD_FOR_3_6, _TOO_OLD_FOR_3_7) and defect.first <= version < defect.fixed:
+            evidence = f"{defect.story} (fixed in {'.'.join(map(str, defect.fixed))})"
+            yield replace(RELEASE_DEFECT.at(f"etcd {release}", evidence), severity=Severity.WARNING)
 
 
 def _outdated_members(history: History, facts: Facts) -> Iterator[Finding]:

@@ -5,19 +5,20 @@ No advice here is a recovery. The data is sound, and a restored etcd would meet 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import replace
 
 from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Advice, Decision, Rule, check
 from backstay.doctor.subjects import quorum
-from backstay.doctor.vitals.ailments import Ailment, Cause, Course, clock_text, find_ailments
-from backstay.doctor.vitals.member import HOUR, Vitals
+from backstay.doctor.vitals.ailments import Ailment, Cause, find_ailments
+from backstay.doctor.vitals.episodes import Course
+from backstay.doctor.vitals.member import Vitals
+from backstay.doctor.vitals.symptoms import Sign
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import NO_COMMAND, READ_ONLY, Command, advice, on_host, suggest
 from backstay.https.loopback import is_loopback
-from backstay.text.plural import counted
 
 ETCD_CRASHES = declare(
     "etcd-crashes",
@@ -55,7 +56,7 @@ SLOW_NETWORK = declare(
 ETCD_UNSTABLE = declare(
     "etcd-unstable",
     Severity.WARNING,
-    "etcd serves, but stalls or changes its leader, and doctor does not know why.",
+    "etcd serves, but is slow, unstable or near a limit, and doctor does not know why.",
     "compare these times with etcd's logs, and with what else ran on the hosts and in the network",
 )
 RECENT_STALL = declare(
@@ -86,18 +87,13 @@ _LOOKS = {
     Cause.DISK: suggest(READ_ONLY, "lsblk -o NAME,ROTA,SIZE,MOUNTPOINT"),
     Cause.NETWORK: suggest(READ_ONLY, "ss -tin"),
 }
-_FIRST_LINE_SECONDS = 60
-"""A process has logged something this long after its start."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Background:
-    """What an answer adds to its cause. `fine` and `log` help a person where doctor does not know the cause."""
-
-    recent: tuple[str, ...] = ()
-    fine: tuple[str, ...] = ()
-    log: str = ""
-    unread: tuple[str, ...] = ()
+REMEDIES = {
+    Sign.RESTARTS: "find out what ends etcd: a failed probe of the kubelet, a timeout of systemd, a script, or an old process that "
+    "holds its ports; the journal of the kubelet or of etcd's unit shows that",
+    Sign.OPEN_FILES: "restart the client that keeps so many connections open, or raise etcd's limit (LimitNOFILE=); near that "
+    "limit, etcd accepts no connection",
+}
+"""What helps against a symptom, whatever its cause."""
 
 
 @check("stalls", "stalls, elections and crashes of an etcd that serves")
@@ -109,7 +105,10 @@ def stalls(facts: Facts) -> Iterator[Finding]:
 def finding_of(ailment: Ailment) -> Finding:
     """The finding that reports `ailment`."""
     kind = RECENT_STALL if ailment.course is Course.OVER else KINDS[ailment.cause]
-    return kind.at(f"member {ailment.member.name}" if ailment.member else "the cluster", ailment.evidence)
+    finding = kind.at(f"member {ailment.member.name}" if ailment.member else "the cluster", ailment.evidence)
+    if kind is ETCD_UNSTABLE and ailment.sign in REMEDIES:
+        return replace(finding, remedy=REMEDIES[ailment.sign])
+    return finding
 
 
 def summary_of(ailment: Ailment) -> str:
@@ -120,47 +119,6 @@ def summary_of(ailment: Ailment) -> str:
 def look_at(member: Vitals, cause: Cause) -> Command:
     """The command that shows more about `cause` on the host of `member`; empty if there is none."""
     return _LOOKS.get(cause, Command(member.log_command))
-
-
-def background_of(members: Sequence[Vitals], fine: Sequence[str], *, is_unknown: bool) -> Background:
-    """`fine` is what other checks have found sound. If the cause `is_unknown`, the logs of other hosts count too."""
-    ailments = find_ailments(members)
-    recent = [finding_of(one).sentence if one.member else one.evidence for one in ailments if one.course is Course.OVER]
-    if recent and not any(one.member for one in ailments):
-        recent.append("the cause is unknown")
-    local = [member for member in members if member.is_local]
-    unread = tuple(_unread(members, members if is_unknown else local or members))
-    if not is_unknown:
-        return Background(recent=tuple(recent), unread=unread)
-    if members and all(map(_has_fast_disk, members)):
-        fine = ("disk speed", *fine)
-    return Background(recent=tuple(recent), fine=tuple(fine), log=_commonest_complaint(members), unread=unread)
-
-
-def _has_fast_disk(member: Vitals) -> bool:
-    if member.reading is None:
-        return False
-    life = member.reading.counters
-    return not life.syncs_over_1s and 100 * life.syncs_over_100ms < life.syncs and not member.reading.pending_writes
-
-
-def _commonest_complaint(members: Sequence[Vitals]) -> str:
-    complaints = [(member.log.complaint, member.name) for member in members if member.log and member.log.complaint]
-    if not complaints:
-        return ""
-    complaint, name = max(complaints)
-    return f'{counted(complaint.times, "time")} "{complaint.words}" on {name}, last at {clock_text(complaint.last)}'
-
-
-def _unread(members: Sequence[Vitals], with_logs: Sequence[Vitals]) -> Iterator[str]:
-    if names := [member.name for member in members if member.reading is None]:
-        yield f"the metrics of {recovery.listed(names)}"
-    if names := [member.name for member in with_logs if member.log is None]:
-        yield f"etcd's log on {recovery.listed(names)}"
-    for member in with_logs:
-        wanted = max(member.now - HOUR, member.reading.started if member.reading is not None else 0)
-        if member.log is not None and member.log.begins > wanted + _FIRST_LINE_SECONDS:
-            yield f"etcd's log on {member.name} before {clock_text(member.log.begins)}"
 
 
 def _rule_for(cause: Cause) -> Rule:

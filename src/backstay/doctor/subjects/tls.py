@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
+from pathlib import Path
 
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths
 from backstay.doctor import service
@@ -14,6 +15,7 @@ from backstay.doctor.repairs.certificates import sign_again, sign_authority_agai
 from backstay.doctor.repairs.steps import RenewKubeletCertificate, Repair, RestartPod, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
+from backstay.errors import EndpointTls
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, ROUTINE, advice, fragment, options, suggest
 from backstay.host.control_plane import ETCD
@@ -113,6 +115,12 @@ CERTIFICATE_NOT_LOADED = declare(
     "certificates expire.",
     "restart the static pods, as `sudo backstay doctor --fix` does; a restart of the kubelet does not restart them",
 )
+AUTHORITY_NOT_LOADED = declare(
+    "authority-not-loaded",
+    Severity.ERROR,
+    "etcd refuses certificates of its new CA, because it reads the CA only when it starts.",
+    "restart etcd on each host, and then its clients, such as the API server",
+)
 CLOCK_UNSYNCHRONIZED = declare(
     "clock-unsynchronized",
     Severity.WARNING,
@@ -122,6 +130,7 @@ CLOCK_UNSYNCHRONIZED = declare(
 )
 
 _AUTHORITY = "certificate authority"
+_EXPIRING = (CERTIFICATE_EXPIRES_NOW.code, CERTIFICATE_EXPIRES_SOON.code)
 _SOME_HOST = "another member"
 _OF_KUBEADM = (None, InstallationKind.STATIC_POD, InstallationKind.KUBEADM_FILES, InstallationKind.EXTERNAL)
 _RECOVERY_KUBECONFIG = (
@@ -133,7 +142,9 @@ _RECOVERY_KUBECONFIG = (
 def certificates(facts: Facts) -> Iterator[Finding]:
     """Check every certificate that was found."""
     for certificate in facts.certificates:
-        yield from check_certificate(certificate, facts.now)
+        for finding in check_certificate(certificate, facts.now):
+            is_early = finding.code in _EXPIRING and _is_renewed_in_time(certificate, facts)
+            yield replace(finding, severity=Severity.NOTE) if is_early else finding
         if _lacks_client_usage(certificate, facts):
             yield CERTIFICATE_USAGE.at(
                 f"{certificate.what} {certificate.path}", "its only extended key usage is serverAuth"
@@ -143,8 +154,32 @@ def certificates(facts: Facts) -> Iterator[Finding]:
     if (of_kubelet := facts.expired_kubelet_certificate) is not None:
         until = f"valid until {of_kubelet.certificate.not_valid_after_utc:%Y-%m-%d %H:%M} UTC"
         yield CERTIFICATE_EXPIRED.at(f"client certificate of the kubelet {of_kubelet.path}", until)
+    if (authority := _unloaded_authority(facts)) is not None:
+        yield AUTHORITY_NOT_LOADED.at(str(authority), "it has changed since etcd started, and all certificates fit it")
     if facts.outdated_pods:
         yield CERTIFICATE_NOT_LOADED.at(", ".join(facts.outdated_pods), "started before the certificates were renewed")
+
+
+def _is_renewed_in_time(certificate: CertificateFile, facts: Facts) -> bool:
+    """OpenShift renews its certificates by itself, before the last sixth of their lives. Some lives are short."""
+    if facts.kind is not InstallationKind.OPENSHIFT or certificate.not_after is None or certificate.not_before is None:
+        return False
+    return certificate.not_after - facts.now > (certificate.not_after - certificate.not_before) / 6
+
+
+def _unloaded_authority(facts: Facts) -> Path | None:
+    """A CA that is newer than etcd's process, if etcd refuses this host's own client, or the other members."""
+    etcd = facts.installation
+    if etcd is None or facts.live is None or facts.options is None or not are_valid(facts):
+        return None
+    is_refused = facts.own_answer is None and any(isinstance(one.problem, EndpointTls) for one in facts.live.healths)
+    refusals = {
+        "trusted-ca-file": is_refused and facts.options.credentials.cert == etcd.credentials.cert,
+        "peer-trusted-ca-file": not is_refused
+        and any("signed by unknown authority" in line for line in facts.lines[-50:]),
+    }
+    authorities = (etcd.paths.get(flag) for flag, refuses in refusals.items() if refuses)
+    return next((path for path in authorities if path in facts.newer_files), None)
 
 
 @check("clock", "synchronization of the clock")
@@ -157,9 +192,8 @@ def clock(facts: Facts) -> Iterator[Finding]:
 def are_valid(facts: Facts) -> bool:
     """Whether all certificates of this host were read, and work. Then a TLS error in a log is about the other side."""
     found = (finding for certificate in facts.certificates for finding in check_certificate(certificate, facts.now))
-    harmless = (CERTIFICATE_EXPIRES_NOW.code, CERTIFICATE_EXPIRES_SOON.code)
     is_unusable = any(_lacks_client_usage(certificate, facts) for certificate in facts.certificates)
-    return bool(facts.certificates) and not is_unusable and all(finding.code in harmless for finding in found)
+    return bool(facts.certificates) and not is_unusable and all(finding.code in _EXPIRING for finding in found)
 
 
 def charged_to_its_host(finding: Finding, line: str, facts: Facts) -> Finding:
@@ -299,6 +333,16 @@ def refused(facts: Facts, proof: Finding) -> Advice:
 def not_loaded(facts: Facts, proof: Finding) -> Advice:
     """Restart the pods, etcd first."""
     return Repair("restart the static pods of the control plane", _restarts_of_outdated_pods(facts))
+
+
+@rule("certificate-not-loaded", AUTHORITY_NOT_LOADED, explains=(CERTIFICATE_ISSUER, CERTIFICATE_REFUSED))
+def old_authority(facts: Facts, proof: Finding) -> Advice:
+    """Restart etcd, and the pods that are known to have old certificates too."""
+    assert facts.installation is not None
+    if ETCD in facts.outdated_pods:
+        return not_loaded.advise(facts, proof)
+    steps = service.restart_steps(facts, facts.installation, ())
+    return Repair("restart etcd", steps) if steps else Decision(proof.remedy, service.etcd_log(facts))
 
 
 def _renew_for_kubelet(facts: Facts, expired: ClientCertificate) -> Advice:

@@ -13,13 +13,19 @@ _SYNCS = "etcd_disk_wal_fsync_duration_seconds"
 _ROUND_TRIPS = "etcd_network_peer_round_trip_time_seconds"
 _DISCONNECTS = "etcd_network_disconnected_peers_total"
 _CALLS = "grpc_server_started_total"
+_ANSWERS = "grpc_server_handled_total"
+_QUICK_SERVICES = ("etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Auth")
+_FAILURES = ("Unavailable", "DeadlineExceeded", "ResourceExhausted", "Internal", "DataLoss")
+"""The other codes of gRPC mean that a client has hung up, or has asked for something wrong."""
+_DISTANT_SECONDS = 0.05
+_MANY_ROUND_TRIPS = 100
 _SAME_START_SECONDS = 2.0
 """A process computes its start from the time of the boot, which moves when the clock is adjusted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counters:
-    """Counts of events. Percentiles would hide a stall. The mappings have the ids of the other members as keys."""
+    """Counts of events. Percentiles would hide a stall. The keys of the mappings are ids of other members, or methods."""
 
     syncs: int = 0
     sync_milliseconds: int = 0
@@ -30,6 +36,7 @@ class Counters:
     slow_requests: int = 0
     sent_bytes: int = 0
     failed_writes: int = 0
+    """This also counts each client that hangs up before its answer."""
     elections: int = 0
     """Changes of the leader, without the one that each start counts."""
     leader_moves: int = 0
@@ -37,6 +44,8 @@ class Counters:
     defragmentations: int = 0
     slow_round_trips: Mapping[str, int] = field(default_factory=dict)
     disconnects: Mapping[str, int] = field(default_factory=dict)
+    requests: Mapping[str, int] = field(default_factory=dict)
+    failed_requests: Mapping[str, int] = field(default_factory=dict)
 
     def __sub__(self, earlier: Counters) -> Counters:
         gains: dict[str, Any] = {}
@@ -48,7 +57,7 @@ class Counters:
     @property
     def has_stall(self) -> bool:
         """Whether a client has had to wait for more than a second, or in vain."""
-        return bool(self.syncs_over_1s or self.failed_writes)
+        return bool(self.syncs_over_1s or (self.failed_writes and self.failed_requests))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,6 +73,12 @@ class Reading:
     quota_bytes: int = 0
     connected: tuple[str, ...] = ()
     """The ids of the members to which it has a connection."""
+    open_requests: Mapping[str, int] = field(default_factory=dict)
+    """The requests that wait for their answer, by method."""
+    open_files: int = 0
+    most_files: int = 0
+    has_distant_peer: bool = False
+    """Whether the round trips to some member have been long for all its life."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,6 +89,8 @@ class Period:
     end: float
     gain: Counters
     is_since_start: bool = False
+    open_requests: Mapping[str, int] = field(default_factory=dict)
+    """So many requests were open at both times."""
 
     @property
     def seconds(self) -> float:
@@ -84,7 +101,10 @@ class Period:
 def period_until(reading: Reading, earlier: Reading | None) -> Period:
     """The period since the `earlier` reading, or since the start of the process if that reading is not of this process."""
     if earlier is not None and abs(reading.started - earlier.started) <= _SAME_START_SECONDS:
-        return Period(start=earlier.time, end=reading.time, gain=reading.counters - earlier.counters)
+        waiting = dict(Counter(reading.open_requests) & Counter(earlier.open_requests))
+        return Period(
+            start=earlier.time, end=reading.time, gain=reading.counters - earlier.counters, open_requests=waiting
+        )
     return Period(start=reading.started, end=reading.time, gain=reading.counters, is_since_start=True)
 
 
@@ -92,6 +112,7 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
     """None unless these are the metrics of this member: a proxy shows its own, or those of any member behind it."""
     if not metrics.count("etcd_server_id", server_id=member_id):
         return None
+    answered = _by_method(metrics, _ANSWERS)
     counters = Counters(
         syncs=metrics.count(f"{_SYNCS}_count"),
         sync_milliseconds=round(1000 * metrics.total(f"{_SYNCS}_sum")),
@@ -114,6 +135,8 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
         disconnects={
             peer: metrics.count(_DISCONNECTS, Remote=peer) for peer in metrics.label_values(_DISCONNECTS, "Remote")
         },
+        requests=dict(answered),
+        failed_requests=dict(_by_method(metrics, _ANSWERS, _FAILURES)),
     )
     return Reading(
         time=time,
@@ -126,4 +149,30 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
         connected=tuple(
             labels.get("Remote", "") for labels, is_up in metrics.samples("etcd_network_active_peers") if is_up
         ),
+        open_requests=dict(_by_method(metrics, _CALLS) - answered),
+        open_files=metrics.count("process_open_fds"),
+        most_files=metrics.count("process_max_fds"),
+        has_distant_peer=any(
+            _is_distant(peer, metrics) for peer in metrics.label_values(f"{_ROUND_TRIPS}_count", "To")
+        ),
     )
+
+
+def is_quick_method(service: str, method: str) -> bool:
+    """Whether a healthy etcd answers at once. Locks, elections, compactions and maintenance take long on purpose."""
+    return service in _QUICK_SERVICES and method != "Compact"
+
+
+def _by_method(metrics: Metrics, name: str, codes: tuple[str, ...] = ()) -> Counter[str]:
+    counts = Counter[str]()
+    for labels, count in metrics.samples(name):
+        method = labels.get("grpc_method", "")
+        is_quick = labels.get("grpc_type") == "unary" and is_quick_method(labels.get("grpc_service", ""), method)
+        if count and is_quick and (not codes or labels.get("grpc_code") in codes):
+            counts[method] += round(count)
+    return counts
+
+
+def _is_distant(peer: str, metrics: Metrics) -> bool:
+    trips = metrics.count(f"{_ROUND_TRIPS}_count", To=peer)
+    return trips >= _MANY_ROUND_TRIPS and metrics.count_above(_ROUND_TRIPS, _DISTANT_SECONDS, To=peer) >= 0.95 * trips

@@ -13,9 +13,9 @@ from itertools import pairwise
 from pathlib import Path
 from statistics import median
 
-from backstay.doctor.vitals.ailments import slow_syncs
 from backstay.doctor.vitals.counters import Period, Reading, period_until
 from backstay.doctor.vitals.member import HOUR
+from backstay.doctor.vitals.symptoms import slow_syncs
 from backstay.text.times import age_text, moment_text
 from backstay.text.typed_json import from_json
 

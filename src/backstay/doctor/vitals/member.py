@@ -12,7 +12,9 @@ HOUR = 3600.0
 """How far back a stall or a crash counts."""
 USUAL_HEARTBEAT_SECONDS = 0.1
 PAUSE_SECONDS = 0.3
-_HEARTBEATS_OF_SLOW_READ = 2.5
+STALL_SECONDS = 1.0
+"""etcd warns of a sync that takes so long."""
+_SLOW_READ_SECONDS = 0.25
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,6 +29,8 @@ class Observation:
     reads: tuple[float, ...] = ()
     period: Period | None = None
     processor_wait: float = 0.0
+    failures: tuple[str, ...] = ()
+    """Why requests have got no answer."""
 
     @property
     def pauses(self) -> list[float]:
@@ -36,7 +40,7 @@ class Observation:
     @property
     def read_seconds(self) -> float:
         """How long a usual read takes inside the cluster. One slow read proves nothing."""
-        return median(self.reads) - median(self.answers) if len(self.reads) > 1 else 0.0
+        return median(self.reads) - median(self.answers or [0]) if len(self.reads) > 1 else 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,6 +62,8 @@ class Vitals:
     log_command: str = ""
     pressure: str = ""
     """What the programs of its host have had to wait for, according to the kernel."""
+    main_client: str = ""
+    """The address with the most connections to it, and their number."""
 
     @property
     def last_hour(self) -> list[Period]:
@@ -66,8 +72,17 @@ class Vitals:
 
     @property
     def reads_slowly(self) -> bool:
-        """Whether its reads take several heartbeats. Members that are far apart on purpose have a long heartbeat interval."""
-        return self.observation.read_seconds >= _HEARTBEATS_OF_SLOW_READ * self.heartbeat_seconds
+        """Whether its usual read was slow while doctor watched."""
+        return self.observation.read_seconds >= (STALL_SECONDS if self.is_far_on_purpose else _SLOW_READ_SECONDS)
+
+    @property
+    def is_far_on_purpose(self) -> bool:
+        """Whether it is set up for a long distance, and has one. Installers set long heartbeats for near members too."""
+        return (
+            self.heartbeat_seconds > USUAL_HEARTBEAT_SECONDS
+            and self.reading is not None
+            and self.reading.has_distant_peer
+        )
 
     def events(self, *kinds: EventKind) -> list[Event]:
         """The events of these kinds in the last hour of its log."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -33,7 +32,7 @@ _HOLDS = """\
 AssertPathExists=!/
 """
 _BACKGROUND_START_SECONDS = 10.0
-_RESTARTS = re.compile(r"restart counter is at (\d+)")
+
 _USUAL_LOGS = {InstallationKind.K3S: "/var/log/k3s.log", InstallationKind.SYSTEMD: "/var/log/etcd.log"}
 
 
@@ -136,7 +135,7 @@ class UnitMember(HostMember):
     def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
         command = suggest(READ_ONLY, "journalctl -u {}", self.unit.removesuffix(".service"))
         journal = self.host.journal(self.unit, lines)
-        restarts = next((int(found[1]) for line in reversed(journal) if (found := _RESTARTS.search(line))), 0)
+        restarts = self.host.units.restarts(self.unit) if self.host.units is not None else 0
         yield LogTail(command, list(filter(self._is_from_etcd, journal)), restarts=restarts)
         if file := _USUAL_LOGS.get(etcd.kind):
             tail = read_tail(self.host.path(file), lines)

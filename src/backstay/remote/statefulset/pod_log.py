@@ -5,15 +5,17 @@ from __future__ import annotations
 import contextlib
 from dataclasses import replace
 
-from backstay.doctor.vitals.log_events import OUT_OF_MEMORY, Event, EventKind, RecentLog, read_events
+from backstay.doctor.vitals.log_events import Event, EventKind, RecentLog, read_events
 from backstay.doctor.vitals.member import HOUR
 from backstay.errors import BackstayError
-from backstay.host.logs import time_of
+from backstay.host.logs import OUT_OF_MEMORY, time_of
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 from backstay.remote.statefulset.workload import StatefulSet
 
 _LINES = 10_000
+_AFTER_REBOOT = "Unknown"
+"""The reason that the runtime gives for a container that it finds dead after a reboot."""
 _ORDERLY_STATUSES = (0, 143)
 """The exit statuses of an etcd that was stopped with SIGTERM."""
 
@@ -27,18 +29,20 @@ def read_pod_log(statefulset: StatefulSet, pod: str, now: float) -> RecentLog | 
         with contextlib.suppress(BackstayError):
             answer = statefulset.api.call("GET", f"{statefulset.path('pods', pod)}/log?{query}&previous={previous}")
             lines += answer.text.splitlines() if answer.is_success else ()
-    log = read_events(lines, now - HOUR, now, restarts=restarts)
     ended = mapping(status, "lastState", "terminated")
-    if not lines or text(ended, "reason") == "OOMKilled":
-        log = _with_last_end(log, ended, now)
+    booted = time_of(text(ended, "finishedAt")) if text(ended, "reason") == _AFTER_REBOOT else None
+    log = read_events(lines, now - HOUR, now, restarts=restarts, booted=booted or 0)
+    if (not lines and not booted) or text(ended, "reason") == "OOMKilled":
+        log = _with_last_end(replace(log, restarts=restarts), ended, now)
     return log if lines or log.events else None
 
 
 def _with_last_end(log: RecentLog, ended: JsonObject, now: float) -> RecentLog:
-    """The kubelet's account of the last crash replaces that of the log, which cannot show that memory was lacking."""
+    """The kubelet's account of the last end replaces that of the log, which cannot show that memory was lacking."""
     started, finished = (time_of(text(ended, name)) for name in ("startedAt", "finishedAt"))
-    if finished is None or finished < now - HOUR or ended.get("exitCode") in _ORDERLY_STATUSES:
+    if finished is None or finished < now - HOUR:
         return log
+    kind = EventKind.STOP if ended.get("exitCode") in _ORDERLY_STATUSES else EventKind.CRASH
     reason = OUT_OF_MEMORY if text(ended, "reason") == "OOMKilled" else f"exit status {ended.get('exitCode')}"
     others = (event for event in log.events if event.kind is not EventKind.CRASH or event.time < finished)
-    return replace(log, events=(*others, Event(EventKind.CRASH, finished, finished - (started or finished), reason)))
+    return replace(log, events=(*others, Event(kind, finished, finished - (started or finished), reason)))

@@ -1,0 +1,109 @@
+"""What an answer shows beside its cause. No rule filters it, so a person can see what the rules have missed. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from backstay.doctor import recovery
+from backstay.doctor.facts import Facts
+from backstay.doctor.subjects.stalls import finding_of
+from backstay.doctor.vitals.ailments import find_ailments
+from backstay.doctor.vitals.episodes import Course, clock_text
+from backstay.doctor.vitals.log_events import Complaint, commonest_complaint, newest_fatal
+from backstay.doctor.vitals.member import HOUR, Vitals
+from backstay.doctor.vitals.symptoms import find_symptoms, symptoms_text
+from backstay.host.logs import DatedLine, Log
+from backstay.text.plural import counted
+
+_FIRST_LINE_SECONDS = 60
+"""A process has logged something this long after its start."""
+_QUOTED = 40
+"""An answer with so many characters of a line has quoted it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Traces:
+    """What the host of a member shows, also if that member does not answer."""
+
+    member: str
+    fatal: Complaint | None = None
+    complaint: Complaint | None = None
+    changed: tuple[str, ...] = ()
+    """The names of the files that have changed since its process began."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Background:
+    """What an answer adds to its cause. `seen` has the present symptoms, and `recent` those that are over."""
+
+    seen: str = ""
+    log: str = ""
+    changed: str = ""
+    recent: tuple[str, ...] = ()
+    fine: tuple[str, ...] = ()
+    unread: tuple[str, ...] = ()
+
+
+def traces_of(facts: Facts) -> Traces:
+    """The traces on the examined host."""
+    log = facts.log
+    dated = zip(log.times, log.lines, strict=True) if isinstance(log, Log) else ()
+    lines = [DatedLine(time.timestamp(), text) for time, text in dated if time is not None]
+    return Traces(
+        member=(facts.installation.name if facts.installation is not None else "") or "this host",
+        fatal=newest_fatal(lines),
+        complaint=commonest_complaint(lines) if facts.etcd_processes else None,
+        changed=tuple(path.name for path in facts.newer_files),
+    )
+
+
+def evidence_beside(answer: str, members: Sequence[Vitals], traces: Sequence[Traces]) -> Background:
+    """The symptoms, the most telling line of the logs, and the changed files, unless the `answer` has them already."""
+    symptoms = [one for one in find_symptoms(members) if one.course is not Course.OVER and one.fact not in answer]
+    logs = [
+        *traces,
+        *(Traces(member=one.name, fatal=one.log.fatal, complaint=one.log.complaint) for one in members if one.log),
+    ]
+    changes = "; ".join(f"{', '.join(one.changed)} on {one.member}" for one in traces if one.changed)
+    seen = symptoms_text(symptoms)
+    return Background(seen=seen, log=_telling_line(logs, answer + seen), changed=changes)
+
+
+def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
+    """The troubles that are over."""
+    past = (one for one in find_ailments(members) if one.course is Course.OVER)
+    return tuple(finding_of(one).sentence if one.member else one.evidence for one in past)
+
+
+def _telling_line(logs: Sequence[Traces], shown: str) -> str:
+    """The newest fatal line, else the commonest complaint."""
+    if fatal := [(one.fatal, one.member) for one in logs if one.fatal]:
+        line, member = max(fatal, key=lambda pair: pair[0].last)
+    elif complaints := [(one.complaint, one.member) for one in logs if one.complaint]:
+        line, member = max(complaints)
+    else:
+        return ""
+    if line.words[-_QUOTED:] in shown:
+        return ""
+    return f'{counted(line.times, "time")} "{line.words}" on {member}, last at {clock_text(line.last)}'
+
+
+def has_fast_disk(member: Vitals) -> bool:
+    """Whether its counters show that hardly any sync was slow."""
+    if member.reading is None:
+        return False
+    life = member.reading.counters
+    return not life.syncs_over_1s and 100 * life.syncs_over_100ms < life.syncs and not member.reading.pending_writes
+
+
+def unread_of(members: Sequence[Vitals], with_logs: Sequence[Vitals]) -> Iterator[str]:
+    """The metrics of `members` that could not be read, and the logs of those `with_logs`."""
+    if names := [member.name for member in members if member.reading is None]:
+        yield f"the metrics of {recovery.listed(names)}"
+    if names := [member.name for member in with_logs if member.log is None]:
+        yield f"etcd's log on {recovery.listed(names)}"
+    for member in with_logs:
+        wanted = max(member.now - HOUR, member.reading.started if member.reading is not None else 0)
+        if member.log is not None and member.log.begins > wanted + _FIRST_LINE_SECONDS:
+            yield f"etcd's log on {member.name} before {clock_text(member.log.begins)}"

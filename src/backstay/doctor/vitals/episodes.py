@@ -1,0 +1,111 @@
+"""Places events and counters in time: whether something goes on, repeats itself, or is over. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
+from enum import IntEnum
+
+from backstay.doctor.vitals.counters import Period
+from backstay.doctor.vitals.log_events import Event, EventKind
+from backstay.doctor.vitals.member import STALL_SECONDS, Vitals
+from backstay.text.plural import counted
+
+REPEATS = 3
+JUST_NOW_SECONDS = 120
+
+_SHORT_PERIOD_SECONDS = 600
+_EPISODE_GAP_SECONDS = 30
+_LONGEST_EPISODE_SECONDS = 300
+
+
+class Course(IntEnum):
+    """How a symptom or its cause stands. All but `OVER` are warnings."""
+
+    OVER = 0
+    JUST_NOW = 1
+    REPEATED = 2
+    OBSERVED = 3
+    """It went on while doctor watched."""
+
+
+def clock_text(time: float) -> str:
+    """A time of the last day, such as `02:01 UTC`."""
+    return f"{datetime.fromtimestamp(time, UTC):%H:%M} UTC"
+
+
+def delays_of(
+    member: Vitals, members: Sequence[Vitals], *kinds: EventKind, seconds: float = STALL_SECONDS
+) -> list[Event]:
+    """The events of at least so many `seconds`. A defragmentation blocks a member on purpose."""
+    upkeep = [event for one in members for event in one.events(EventKind.DEFRAGMENTATION)]
+    long = (event for event in member.events(*kinds) if event.seconds >= seconds)
+    return [event for event in long if not any(overlap(event, work) for work in upkeep)]
+
+
+def overlap(one: Event, other: Event) -> bool:
+    """Whether two events were at the same time. Some logs have only whole seconds."""
+    return one.time - one.seconds <= other.time + 1 and other.time - other.seconds <= one.time + 1
+
+
+def episodes_of(events: Iterable[Event]) -> list[list[Event]]:
+    """The events in groups: one stall fills many lines of a log. A stall that goes on counts again every five minutes."""
+    episodes: list[list[Event]] = []
+    for event in events:
+        is_close = episodes and event.time - event.seconds - episodes[-1][-1].time <= _EPISODE_GAP_SECONDS
+        if is_close and event.time - episodes[-1][0].time <= _LONGEST_EPISODE_SECONDS:
+            episodes[-1].append(event)
+        else:
+            episodes.append([event])
+    return episodes
+
+
+def repeats(events: Sequence[Event], members: Sequence[Vitals]) -> int:
+    """How often something has happened, except when somebody had just asked for a backup."""
+    return sum(not backups_during(episode[:1], (), members) for episode in episodes_of(events))
+
+
+def course_of_events(events: Sequence[Event], now: float, members: Sequence[Vitals]) -> Course:
+    """How something stands that a log has reported at these times."""
+    if repeats(events, members) >= REPEATS:
+        return Course.REPEATED
+    is_fresh = sum(now - event.time <= JUST_NOW_SECONDS for event in events) >= REPEATS
+    return Course.JUST_NOW if is_fresh else Course.OVER
+
+
+def course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
+    """How something stands that was counted in these `periods`. Only the log says when in a period it happened."""
+    if sum(not period.gain.snapshots for period in periods) >= REPEATS:
+        return Course.REPEATED
+    if not periods or member.now - periods[-1].end > JUST_NOW_SECONDS:
+        return Course.OVER
+    if delays := member.events(EventKind.SLOW_SYNC, EventKind.SLOW_REQUEST, EventKind.LATE_HEARTBEAT):
+        is_fresh = member.now - delays[-1].time <= JUST_NOW_SECONDS
+    else:
+        is_fresh = periods[-1].seconds <= _SHORT_PERIOD_SECONDS
+    return Course.JUST_NOW if is_fresh else Course.OVER
+
+
+def backups_during(events: Sequence[Event], periods: Sequence[Period], members: Sequence[Vitals]) -> str:
+    """The end of a sentence that names a member that has sent a snapshot at that time; "" if none has."""
+    for member in members:
+        sent = member.events(EventKind.SNAPSHOT)
+        if any(0 <= event.time - one.time <= event.seconds + _EPISODE_GAP_SECONDS for event in events for one in sent):
+            return f", just after a backup of {member.name} began"
+        saving = [one for one in member.periods if one.gain.snapshots and one.seconds <= _SHORT_PERIOD_SECONDS]
+        if any(one.start <= period.start + period.seconds / 2 <= one.end for period in periods for one in saving):
+            return f"; a backup of {member.name} ran in these minutes"
+    return ""
+
+
+def events_text(events: Sequence[Event], one: str, several: str = "") -> str:
+    """The number of `events`, the longest, and the time of the last."""
+    longest = max(event.seconds for event in events)
+    return f"{counted(len(events), one, several)} of up to {longest:.1f} s, last at {clock_text(events[-1].time)}"
+
+
+def period_text(period: Period) -> str:
+    """Its times, as the end of a sentence."""
+    start = clock_text(period.start)
+    end = clock_text(period.end)
+    return f"at {end}" if start == end else f"between {start.removesuffix(' UTC')} and {end}"

@@ -1,0 +1,306 @@
+"""The symptoms of members that answer: restarts, slow or failed requests, elections, and a resource near its limit. Pure.
+
+A symptom decides the exit status by itself. This module knows no cause, so that a missing rule never becomes an all-clear.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from enum import Enum, auto
+from typing import NamedTuple
+
+from backstay.doctor.vitals.counters import Counters, Period
+from backstay.doctor.vitals.episodes import (
+    JUST_NOW_SECONDS,
+    REPEATS,
+    Course,
+    backups_during,
+    clock_text,
+    course_of_events,
+    delays_of,
+    episodes_of,
+    events_text,
+    period_text,
+    repeats,
+)
+from backstay.doctor.vitals.log_events import SETTLING_SECONDS, Event, EventKind
+from backstay.doctor.vitals.member import HOUR, STALL_SECONDS, Vitals
+from backstay.host.logs import SHORT_LIFE_SECONDS
+from backstay.text.plural import counted
+
+_MANY_RESTARTS = 4
+"""A change of the CA takes three."""
+_MANY_ROLLING_RESTARTS = 8
+_FULL_SHARE = 0.8
+_RESERVED_FILES = 150
+"""etcd accepts no connection that would leave it fewer files."""
+_BAD_SHARE = 0.05
+_MANY_SLOW_REQUESTS = 8
+_MANY_LARGE_REQUESTS = 10
+_FAILED_WRITES_PER_SECOND = 5
+
+
+class Sign(Enum):
+    """The kinds of symptoms."""
+
+    RESTARTS = auto()
+    OPEN_FILES = auto()
+    REQUESTS = auto()
+    ELECTIONS = auto()
+
+
+class Symptom(NamedTuple):
+    """`member` is a name; it is empty if the `fact` is about the whole cluster."""
+
+    sign: Sign
+    member: str
+    fact: str
+    course: Course
+
+
+def find_symptoms(members: Sequence[Vitals]) -> list[Symptom]:
+    """All symptoms. Restarts and limits come first, and then the delays of the slowest member."""
+    settled = SETTLING_SECONDS + max(map(_last_start, members), default=0)  # earlier delays may be due to a stop
+    found = [restarts_of(member, members) for member in members]
+    found += map(_failed_start, members)
+    found += map(_open_files, members)
+    for member in sorted(members, key=lambda one: -max(one.observation.reads, default=0)):
+        present = [Symptom(Sign.REQUESTS, member.name, fact, Course.OBSERVED) for fact in _present_delays(member)]
+        found += present or [_long_pause(member)]
+        found += (
+            _logged_delays(member, members, settled),
+            _large_requests(member, members),
+            _counted_failures(member, settled),
+        )
+    found.append(_elections(members, settled))
+    return [symptom for symptom in found if symptom is not None] or list(_earlier_stall(members))
+
+
+def symptoms_text(symptoms: Sequence[Symptom]) -> str:
+    """The facts about the cluster, and then those of each member after its name."""
+    facts: dict[str, list[str]] = {}
+    for symptom in sorted(symptoms, key=lambda one: bool(one.member)):
+        facts.setdefault(symptom.member, []).append(symptom.fact)
+    return "; ".join(f"{member}: {'; '.join(own)}" if member else "; ".join(own) for member, own in facts.items())
+
+
+def restarts_of(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
+    """The symptom that the processes of `member` live briefly, however they end."""
+    if member.log is None or not (ends := member.events(EventKind.CRASH, EventKind.STOP)):
+        return None if member.events(EventKind.SERVING) else _restarts_in_metrics(member, members)
+    crashes = member.events(EventKind.CRASH)
+    # The kubelet keeps only the log of the last process. Its count and a short life show that this end was not the first.
+    is_brief = 0 < ends[-1].seconds < HOUR / REPEATS and (crashes or member.now - ends[-1].time < SHORT_LIFE_SECONDS)
+    unlogged = max(0, member.log.restarts - len(ends)) if is_brief else 0
+    is_loop = len(ends) + unlogged >= _MANY_RESTARTS or (crashes and len(crashes) + unlogged >= REPEATS)
+    if not is_loop and not crashes:
+        return None
+    fact = counted(len(ends), "crash", "crashes") if ends == crashes else counted(len(ends), "restart")
+    fact += f" in its log, last at {clock_text(ends[-1].time)}"
+    fact += f", and {member.log.restarts} restarts in all" if unlogged else ""
+    usual = "it ended without a message, as after SIGKILL or a power cut" if crashes else "a signal stopped it"
+    reason = next((crash.detail for crash in reversed(crashes) if crash.detail), usual)
+    return Symptom(Sign.RESTARTS, member.name, f"{fact}: {reason}", Course.REPEATED if is_loop else Course.OVER)
+
+
+def _restarts_in_metrics(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
+    """Without a log, a restart may have been planned. Rolling restarts start all members equally often."""
+
+    def starts(of: Vitals) -> int:
+        return sum(period.is_since_start for period in of.last_hour)
+
+    rolling = min((starts(one) for one in members if one.reading is not None), default=0)
+    if starts(member) >= min(rolling + _MANY_RESTARTS, _MANY_ROLLING_RESTARTS):
+        return Symptom(Sign.RESTARTS, member.name, f"{starts(member)} starts in the last hour", Course.REPEATED)
+    others = (other for other in members if other is not member)
+    losses = (sum(period.gain.disconnects.get(member.id, 0) for period in other.last_hour) for other in others)
+    if member.log is None and (times := min(losses, default=0)) >= _MANY_RESTARTS:
+        return Symptom(
+            Sign.RESTARTS, member.name, f"the others have lost their connections to it {times} times", Course.OVER
+        )
+    return None
+
+
+def _failed_start(member: Vitals) -> Symptom | None:
+    """A fatal line after the start of the process that answers comes from a second process."""
+    fatal = member.log.fatal if member.log is not None else None
+    served = [event.time for event in member.events(EventKind.SERVING)]
+    if fatal is None or fatal.last <= max(
+        *served, _last_start(member) + SETTLING_SECONDS, member.now - SHORT_LIFE_SECONDS
+    ):
+        return None
+    return Symptom(
+        Sign.RESTARTS,
+        member.name,
+        f"an old process still answers, and a new one has failed: {fatal.words}",
+        Course.JUST_NOW,
+    )
+
+
+def _last_start(member: Vitals) -> float:
+    if member.reading is not None:
+        return member.reading.started
+    return max((event.time for event in member.events(EventKind.SERVING)), default=0)
+
+
+def _open_files(member: Vitals) -> Symptom | None:
+    reading = member.reading
+    if (
+        reading is None
+        or not 0 < min(_FULL_SHARE * reading.most_files, reading.most_files - _RESERVED_FILES) <= reading.open_files
+    ):
+        return None
+    fact = f"{reading.open_files:,} open files of at most {reading.most_files:,}"
+    return Symptom(
+        Sign.OPEN_FILES, member.name, ", with ".join(filter(None, (fact, member.main_client))), Course.OBSERVED
+    )
+
+
+def _present_delays(member: Vitals) -> Iterator[str]:
+    """What doctor's requests, and those of all other clients, have met while doctor watched."""
+    seen = member.observation
+    if len(seen.failures) >= REPEATS:
+        yield f"{len(seen.failures)} of doctor's requests failed ({seen.failures[-1]})"
+    late = max(([one for one in times if one >= STALL_SECONDS] for times in (seen.answers, seen.reads)), key=len)
+    if member.reads_slowly:
+        yield f"reads take {seen.read_seconds:.1f} s"
+    elif len(late) > 1:
+        yield f"doctor waited {len(late)} times for over a second"
+    if (period := seen.period) is None:
+        return
+    yield from filter(None, (slow_syncs(period.gain), _failures(period), _slowest_method(period)))
+    if period.gain.slow_requests >= max(_MANY_SLOW_REQUESTS, _BAD_SHARE * sum(period.gain.requests.values())):
+        yield f"{period.gain.slow_requests} requests were slow within {period.seconds:.0f} s"
+
+
+def slow_syncs(gain: Counters) -> str:
+    """The fact that writes wait too long for their syncs, or "". The longer the syncs, the fewer are needed."""
+    limits = (  # the syncs above a limit, that limit, and the number and the share that are too many
+        (gain.syncs_over_250ms, 0.25, 5, 0.1),
+        (gain.syncs_over_250ms, 0.25, 20, 0.01),
+        (gain.syncs_over_100ms, 0.1, 10, 0.5),
+        (gain.syncs_over_1s, 1, REPEATS, 0),
+    )
+    for slow, seconds, number, share in limits:
+        if slow >= max(number, share * gain.syncs):
+            return f"{slow} of {gain.syncs} syncs took over {seconds} s"
+    if gain.commits_over_1s - gain.defragmentations - gain.snapshots > REPEATS:
+        return f"{gain.commits_over_1s} commits of the database took over 1 s"
+    return ""
+
+
+def _slowest_method(period: Period) -> str:
+    """By Little's law, a request takes as long as etcd needs to answer as many as are open."""
+    answered = period.gain.requests
+    seconds = {
+        method: period.seconds * count / answered.get(method, count) for method, count in period.open_requests.items()
+    }
+    method = max(seconds, key=lambda method: seconds[method], default="")
+    if not method or seconds[method] < STALL_SECONDS:
+        return ""
+    if method not in answered:
+        return f"no {method} request was answered in {period.seconds:.0f} s"
+    return f"{method} requests take about {seconds[method]:.0f} s"
+
+
+def _failures(period: Period) -> str:
+    """Clients that hang up count as failed writes, so a few of those are a symptom only beside a delay."""
+    gain = period.gain
+    for method, failed in Counter(gain.failed_requests).most_common():
+        if failed >= max(REPEATS, _BAD_SHARE * gain.requests.get(method, 0)):
+            return f"{failed} of {gain.requests.get(method, failed)} {method} requests failed"
+    is_delayed = gain.syncs_over_1s or gain.elections or not gain.syncs
+    if gain.failed_writes > 1 and (is_delayed or gain.failed_writes >= _FAILED_WRITES_PER_SECOND * period.seconds):
+        return f"{gain.failed_writes} writes failed"
+    return ""
+
+
+def _counted_failures(member: Vitals, settled: float) -> Symptom | None:
+    if not (failing := [period for period in member.last_hour if period.start > settled and _failures(period)]):
+        return None
+    course = Course.REPEATED if len(failing) >= REPEATS else Course.OVER
+    return Symptom(Sign.REQUESTS, member.name, f"{_failures(failing[-1])} {period_text(failing[-1])}", course)
+
+
+def _long_pause(member: Vitals) -> Symptom | None:
+    if (pause := max(member.observation.pauses, default=0)) < 2 * STALL_SECONDS:
+        return None
+    return Symptom(Sign.REQUESTS, member.name, f"it left doctor waiting for {pause:.1f} s", Course.OVER)
+
+
+def _logged_delays(member: Vitals, members: Sequence[Vitals], settled: float) -> Symptom | None:
+    """Every large cluster has a slow list now and then, so large requests count only while they follow each other."""
+    stalls = delays_of(member, members, EventKind.SLOW_SYNC, EventKind.SLOW_REQUEST)
+    stalls = [event for event in stalls if event.time - event.seconds > settled]
+    small = [event for event in stalls if not event.detail]
+    if repeats(small, members) >= REPEATS:
+        course = Course.REPEATED
+    elif _one_after_another([event for event in stalls if member.now - event.time <= JUST_NOW_SECONDS]) >= REPEATS:
+        course = Course.JUST_NOW
+    elif small:
+        course = Course.OVER
+    else:
+        return None
+    fact = events_text(stalls, "stalled request or sync", "stalled requests or syncs")
+    if named := [event for event in stalls if event.method or event.detail]:
+        slowest = max(named, key=lambda event: event.seconds)
+        fact += f" (slowest: {slowest.method or slowest.detail})"
+    return Symptom(Sign.REQUESTS, member.name, fact + backups_during(stalls[-1:], (), members), course)
+
+
+def repeated_large_requests(member: Vitals, members: Sequence[Vitals]) -> list[Event]:
+    """The slow requests for the same keys, if one of them was at work for a third of the time. Pages have different keys."""
+    large = [event for event in delays_of(member, members, EventKind.SLOW_REQUEST, seconds=0) if event.detail]
+    keys = Counter(event.detail for event in large)
+    found = []
+    for episode in episodes_of(event for event in large if keys[event.detail] >= REPEATS):
+        busy_seconds = sum(event.seconds for event in episode)
+        if len(episode) >= _MANY_LARGE_REQUESTS and 3 * busy_seconds >= episode[-1].time - episode[0].time:
+            found += episode
+    return found
+
+
+def _large_requests(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
+    large = repeated_large_requests(member, members)
+    if (course := course_of_events(large, member.now, members)) is Course.OVER:
+        return None
+    return Symptom(Sign.REQUESTS, member.name, f"{events_text(large, 'large request')}, for {large[-1].detail}", course)
+
+
+def _one_after_another(events: Sequence[Event]) -> int:
+    """How many of `events` began after an earlier one had ended. One stall delays many requests at once."""
+    ends = [0.0]
+    for event in events:
+        if event.time - event.seconds >= ends[-1]:
+            ends.append(event.time)
+    return len(ends) - 1
+
+
+def _elections(members: Sequence[Vitals], settled: float) -> Symptom | None:
+    """The elections since all members run, without those that somebody has asked for."""
+    moves = sum(period.gain.leader_moves for member in members for period in member.last_hour)
+    count = returns = 0
+    for member in members:
+        logged = Counter(event.kind for event in member.events(*EventKind) if event.time > settled)
+        periods = (period for period in member.last_hour if period.start + SETTLING_SECONDS >= settled)
+        seen = max(logged[EventKind.ELECTION], sum(period.gain.elections for period in periods))
+        count = max(count, seen - max(moves, logged[EventKind.LEADER_MOVE]))
+        returns = max(returns, logged[EventKind.PEER_CONNECTED])
+    if (
+        count < REPEATS and count <= returns
+    ):  # without its metrics, only a new connection shows that a member has restarted
+        return None
+    course = Course.REPEATED if count >= REPEATS else Course.OVER
+    return Symptom(Sign.ELECTIONS, "", f"{counted(count, 'election')} in the last hour", course)
+
+
+def _earlier_stall(members: Sequence[Vitals]) -> Iterator[Symptom]:
+    """The last stall of the past day that the counters can date."""
+    periods = (period for member in members for period in member.periods if period.end > member.now - 24 * HOUR)
+    dated = (period for period in periods if 0 <= period.seconds <= HOUR and not period.gain.defragmentations)
+    if stalled := [period for period in dated if period.gain.has_stall or slow_syncs(period.gain)]:
+        last = max(stalled, key=lambda period: period.end)
+        yield Symptom(
+            Sign.REQUESTS, "", f"etcd stalled {period_text(last)}{backups_during((), [last], members)}", Course.OVER
+        )

@@ -1,0 +1,24 @@
+"""doctor without its rules for causes. `python -m tests.support.incidents.without_causes doctor` runs it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from unittest import mock
+
+from backstay.__main__ import main
+
+
+@contextmanager
+def without_causes() -> Iterator[None]:
+    with (
+        mock.patch("backstay.doctor.priority.RULES", ()),
+        mock.patch("backstay.doctor.signatures.OF_ETCD", ()),
+        mock.patch("backstay.doctor.vitals.ailments.find_causes", return_value=[]),
+    ):
+        yield
+
+
+if __name__ == "__main__":
+    with without_causes():
+        main()
