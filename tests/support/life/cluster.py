@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from tests.support.harness import peers
+from tests.support.hosts.installers import INSTALLERS
 from tests.support.hosts.kubelet import DATA, MANIFESTS, PKI
 from tests.support.kubernetes.encrypted_values import configuration
 from tests.support.life.client import ApiServer
@@ -52,13 +53,12 @@ class Cluster:
         """For the names and addresses of further machines."""
 
     def start(self) -> None:
-        for machine in self.members:
-            self._install_etcd(machine, "new")
+        first, *others = self.members
+        self.members[:] = [first]
+        self._install_etcd(first, joins=False)
         self.await_etcd()
-        for machine in self.members if self.setup.hosts > 1 else ():  # one of the manual's best practices
-            manifest = self.stop(machine, "etcd")
-            machine.write(f"{MANIFESTS}/etcd.yaml", manifest.replace("state=new", "state=existing"), 0o600)
-            self.await_etcd()
+        for machine in others:
+            self._add_member(machine)
         if self.setup.has_passwords:
             for user in ("root", *_ETCD_CLIENTS.values()):
                 self.etcdctl(f"user add {user}:{PASSWORD}", f"user grant-role {user} root")
@@ -115,14 +115,17 @@ class Cluster:
 
     def join(self, machine: Machine) -> None:
         """As `kubeadm join --control-plane` does."""
-        add = f"member add {machine.name} --peer-urls {_url(machine, 2380)}"
-        eventually(lambda: _etcdctl(self.members[0], add).status == 0, "etcd accepts no member")
-        self.members.append(machine)
-        self._install_etcd(machine, "existing")
-        self.await_etcd()
+        self._add_member(machine)
         if not self.setup.is_apart:
             self.install_api_server(machine)
             self.await_api_servers()
+
+    def _add_member(self, machine: Machine) -> None:
+        add = f"member add {machine.name} --peer-urls {_url(machine, 2380)}"
+        eventually(lambda: _etcdctl(self.members[0], add).status == 0, "etcd accepts no member")
+        self.members.append(machine)
+        self._install_etcd(machine, joins=True)
+        self.await_etcd()
 
     def new_encryption_key(self, name: str = "") -> str:
         letter = next(self._letters)
@@ -163,28 +166,11 @@ class Cluster:
         eventually(lambda: not machine.do(f"pgrep --exact {pod} || true"), f"{pod} does not end")
         return manifest
 
-    def _install_etcd(self, machine: Machine, state: str) -> None:
+    def _install_etcd(self, machine: Machine, *, joins: bool) -> None:
         self._issue_for_etcd(machine)
         machine.path(DATA).mkdir(0o700)
-        flags = {
-            "name": machine.name,
-            "data-dir": DATA,
-            "advertise-client-urls": _url(machine, 2379),
-            "listen-client-urls": f"https://127.0.0.1:2379,{_url(machine, 2379)}",
-            "listen-metrics-urls": "http://127.0.0.1:2381",
-            "initial-advertise-peer-urls": _url(machine, 2380),
-            "listen-peer-urls": _url(machine, 2380),
-            "initial-cluster": ",".join(f"{member.name}={_url(member, 2380)}" for member in self.members),
-            "initial-cluster-state": state,
-            "bcrypt-cost": "4",
-        }
-        for side, name in (("", "server"), ("peer-", "peer")):
-            flags |= {
-                f"{side}cert-file": f"{PKI}/etcd/{name}.crt",
-                f"{side}key-file": f"{PKI}/etcd/{name}.key",
-                f"{side}trusted-ca-file": f"{PKI}/etcd/ca.crt",
-                f"{side}client-cert-auth": "true",
-            }
+        members = ",".join(f"{member.name}={_url(member, 2380)}" for member in self.members)
+        flags = INSTALLERS["kubeadm"].flags_of(machine.name, machine.address, members, joins=joins)
         _write_pod(machine, "etcd", f"{peers.newest().version}-0", flags, [DATA, f"{PKI}/etcd"])
 
     def install_api_server(self, machine: Machine) -> None:

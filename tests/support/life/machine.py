@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shlex
+import shutil
 import subprocess
 import sys
 import sysconfig
@@ -16,6 +17,9 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import pytest
+
+from tests.support.harness.peers import NOT_FOUND
 from tests.support.harness.sandbox import NO_SANDBOX
 from tests.support.hosts.kubelet import MORTAL
 from tests.support.samples.released_program import ROOT
@@ -26,6 +30,7 @@ DISKS = ("/var/lib", "/var/log", "/var/tmp", "/run", "/opt", "/mnt", "/media", "
 PATIENCE_SECONDS = 400
 _PYTHON = os.path.realpath(sys.executable)
 _PROGRAMS = Path(__file__).with_name("programs")
+_NEEDED = ("unshare", "nsenter", "setpriv", "ip", "sudo", "useradd", "pkill")
 _BOOT = """
 set -e
 hostname {name}; ip link set lo up
@@ -61,6 +66,14 @@ class Screen(NamedTuple):
     text: str
 
 
+def require_machines() -> None:
+    """Skip the test where no machine can boot, as in a container that may not create namespaces."""
+    has_programs = os.geteuid() == 0 and all(shutil.which(program, path=PATH) for program in _NEEDED)
+    trial = ["unshare", "--net", "--pid", "--fork", "--mount-proc", "ip", "link", "add", "type", "veth"]
+    if not has_programs or subprocess.run(trial, env={**NO_SANDBOX, "PATH": PATH}, check=False).returncode:
+        pytest.skip(f"{NOT_FOUND}private machines: they need root, namespaces, sudo, iproute2, procps and util-linux")
+
+
 def eventually(condition: Callable[[], object], otherwise: str) -> None:
     deadline = time.monotonic() + PATIENCE_SECONDS
     while not condition():
@@ -71,7 +84,9 @@ def eventually(condition: Callable[[], object], otherwise: str) -> None:
 class Machine:
     """It is on from its creation until `destroy`. `mounts` maps its paths to directories outside."""
 
-    def __init__(self, name: str, address: str, directory: Path, mounts: Mapping[str, Path]) -> None:
+    def __init__(
+        self, name: str, address: str, directory: Path, mounts: Mapping[str, Path], *, has_kubelet: bool = True
+    ) -> None:
         self.name, self.address = name, address
         libraries = {
             "/opt/libraries": Path(sysconfig.get_path("purelib")),
@@ -87,7 +102,8 @@ class Machine:
                 0o755,
             )
         kubelet = f"PYTHONPATH=/opt/checkout:/opt/libraries {_PYTHON} -P /opt/programs/kubelet.py"
-        self.do(f"{kubelet} >/var/log/kubelet.log 2>&1 &")
+        if has_kubelet:
+            self.do(f"{kubelet} >/var/log/kubelet.log 2>&1 &")
 
     def _boot(self, directory: Path, mounts: Mapping[str, Path]) -> subprocess.Popen[bytes]:
         """The directories outside are held first, because the machine's own disks may hide them."""

@@ -9,32 +9,25 @@
 from __future__ import annotations
 
 import contextlib
-import os
-import shutil
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TextIO
 
-import pytest
-
-from tests.support.harness.peers import NOT_FOUND
 from tests.support.life import events
 from tests.support.life.installation import Installation
-from tests.support.life.machine import PATH
+from tests.support.life.machine import require_machines
 from tests.support.life.plans import UPGRADE, Plan
 from tests.support.life.site import Site
 from tests.support.life.user import require
 from tests.support.samples.released_program import ROOT, source_of
 
 RELEASED = "a9cc21ad"
-_PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "sudo", "useradd", "pkill")
 
 
 def live(plan: Plan, directory: Path, source: Path = ROOT / "src") -> None:
     """Raise `BrokenPromise` if the backstay in `source` breaks one. Prints the plan, and a script of what was typed and shown."""
-    if os.geteuid() != 0 or not all(shutil.which(program, path=PATH) for program in _PROGRAMS):
-        pytest.skip(f"{NOT_FOUND}private machines: they need root, sudo, iproute2, procps and util-linux")
+    require_machines()
     sources = {"tested": source}
     if UPGRADE in plan.events:
         sources["released"] = source_of(RELEASED, directory / "released")

@@ -29,13 +29,13 @@ from tests.support.services.blob_servers import S3Server
 
 SAFE, NAS, SHARE = "/media/safe", "/mnt/nas", "/mnt/share"
 """Every machine reaches these directories. backstay knows nothing of the safe, unless the user names a file in it."""
-_ADDRESS = "10.9.0.254"
+ADDRESS = "10.9.0.254"
 _CLONE_NEWNET = 0x40000000
 _PAST = timedelta(days=200)
 
 
 class Bucket(S3Server):
-    HOST = _ADDRESS
+    HOST = ADDRESS
 
     @property
     def address(self) -> str:
@@ -73,8 +73,8 @@ class Site:
         for path in (SAFE, NAS, SHARE):
             self._mounts[path].mkdir()
         self._shared.chmod(0o755)
-        opened.enter_context(_private_network())
-        self.alert_address = opened.enter_context(web_hook(self.alerts, host=_ADDRESS))
+        opened.enter_context(private_network())
+        self.alert_address = opened.enter_context(web_hook(self.alerts, host=ADDRESS))
         self.bucket = opened.enter_context(Bucket(peers.tool("versitygw"), directory, is_quick=True))
         self._serve_programs()
         opened.callback(lambda: [self.destroy(machine) for machine in list(self.machines.values())])
@@ -132,14 +132,12 @@ class Site:
         self._booted += 1
         machine = Machine(name, f"10.9.0.{number}", self.directory / f"machine-{self._booted}", self._mounts)
         self.machines[name], self.systemd[name] = machine, Systemd(machine, self.note)
-        _ip(f"link add {name} type veth peer name eth0 netns {machine.pid}", f"link set {name} master switch up")
-        link = f"ip link set eth0 address 02:00:00:00:00:{number:02x} up"
-        machine.do(f"{link}; ip address add {machine.address}/24 dev eth0; ip route add default via {_ADDRESS}")
+        plug_in(machine)
         return machine
 
     def destroy(self, machine: Machine) -> None:
         self.systemd.pop(machine.name).stop_daemons()
-        _ip(f"link delete {machine.name}")
+        unplug(machine)
         self.machines.pop(machine.name).destroy()
 
     def _serve_programs(self) -> None:
@@ -178,17 +176,30 @@ class Site:
 
 
 @contextlib.contextmanager
-def _private_network() -> Iterator[None]:
+def private_network() -> Iterator[None]:
     """Move this thread into a network with nothing but a switch. The threads and processes that it starts are there too."""
     libc = ctypes.CDLL(None)
     with open("/proc/thread-self/ns/net") as earlier:
         assert libc.unshare(_CLONE_NEWNET) == 0
         try:
             switch = "link add switch address 02:00:00:00:00:fe up type bridge"
-            _ip("link set lo up", switch, f"address add {_ADDRESS}/24 dev switch")
+            _ip("link set lo up", switch, f"address add {ADDRESS}/24 dev switch")
             yield
         finally:
             assert libc.setns(earlier.fileno(), _CLONE_NEWNET) == 0
+
+
+def plug_in(machine: Machine) -> None:
+    """Connect a machine to the switch of the private network."""
+    name = machine.name
+    number = int(machine.address.rpartition(".")[2])
+    _ip(f"link add {name} type veth peer name eth0 netns {machine.pid}", f"link set {name} master switch up")
+    link = f"ip link set eth0 address 02:00:00:00:00:{number:02x} up"
+    machine.do(f"{link}; ip address add {machine.address}/24 dev eth0; ip route add default via {ADDRESS}")
+
+
+def unplug(machine: Machine) -> None:
+    _ip(f"link delete {machine.name}")
 
 
 def _ip(*commands: str) -> None:

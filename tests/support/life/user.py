@@ -29,7 +29,7 @@ KEY = f"{SAFE}/operator.key"
 MOST_COMMANDS = 3
 WARNINGS = 3
 _BATCH_SECONDS, _ARCHIVE_SECONDS = 15, 60
-_SKIPPED = "--skip clock,releases"
+_SKIPPED = "--skip clock"
 """Only backstay has the clock of the site."""
 _COMMAND = re.compile(
     r"(?:(?<=`)|(?<=  )|(?<=: )|^)((?:sudo (?:--\S+ )?)?(?:backstay|systemctl) [a-z][^`\n]*)", re.MULTILINE
