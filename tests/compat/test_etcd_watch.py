@@ -126,3 +126,9 @@ def test_status_shows_an_undelivered_alert_until_a_message_arrives(host: Protect
     assert host.run("config", "check", "--test-alert") == 0
     host.run("status")
     assert "ALERTS FAIL" not in host.out
+
+
+def test_two_looks_that_miss_their_deadline_send_an_alert(host: ProtectedHost) -> None:
+    with mock.patch(GATHER, side_effect=errors.COPY_LATE.error("no answer")):
+        assert ["[checks-unfinished]" in alerts_of_run(host) for _ in range(3)] == [False, True, False]
+    assert "no longer reports" in alerts_of_run(host)

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.alerts import ETCD, read_etcd_health
+from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
@@ -59,7 +60,7 @@ class EtcdWatch:
             )
             if isinstance(found, errors.BackstayError):
                 _log.info("etcd could not be examined: %s", found)
-                self.alerts.tell(ETCD, Trouble(told, pending=(_failed_look(found),)))
+                self.alerts.tell(ETCD, _after_failed_look(found, last))
             elif found is not None:
                 self.alerts.tell(ETCD, found)
 
@@ -95,10 +96,16 @@ class EtcdWatch:
         return True
 
 
-def _failed_look(error: errors.BackstayError) -> Problem:
-    """The look before this one must not pass for the present state."""
-    why = f"it took over {DEADLINE_SECONDS:g} seconds" if isinstance(error, errors.CopyLate) else str(error)
-    return Problem(code="checks-unfinished", evidence=f"etcd could not be examined: {why}")
+def _after_failed_look(error: errors.BackstayError, last: EtcdHealth | None) -> Trouble:
+    """The `last` look must not pass for the present state. An etcd that is too slow for two looks in a row deserves an alert."""
+    is_late = isinstance(error, errors.CopyLate)
+    why = f"it took over {DEADLINE_SECONDS:g} seconds" if is_late else str(error)
+    failure = Problem(code="checks-unfinished", evidence=f"etcd could not be examined: {why}")
+    if last is None:
+        return Trouble(pending=(failure,))
+    if is_late and failure in last.seen:
+        return Trouble.of((*last.problems, failure))
+    return Trouble(last.problems, pending=(failure,))
 
 
 def _problems_of(findings: Sequence[Finding]) -> Iterator[Problem]:
