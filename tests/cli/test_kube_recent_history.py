@@ -238,7 +238,7 @@ def test_without_the_history_the_missing_time_is_named(obstacle: str, day: Day, 
         report = day.restore("near -n shop" + " --user nobody" * (obstacle == "cannot be read"))
     assert report["gap"] and "may be missing" in report["warnings"][0] and obstacle in report["warnings"][0]
     assert day.server.find("configmap", "settings", "shop")
-    assert day.extra_backups == (obstacle == "compacted")
+    assert bool(day.extra_backups) == (obstacle == "compacted")
 
 
 def test_a_named_state_is_restored_as_it_is(day: Day) -> None:

@@ -7,6 +7,7 @@ import math
 import re
 from collections.abc import Iterator
 from contextlib import nullcontext
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -96,7 +97,7 @@ def test_three_hosts_save_once_and_tell_once_and_the_command_needs_no_key(
 
     assert "6 objects restored" in hosts.paste(notice["text"])
     assert cluster.has(TODAY) and not hosts.listed()
-    assert ["extra_backup" in hosts.timer(host) for host in ("cp2", "cp1", "cp1")] == [False, True, False]
+    assert not any("extra_backup" in hosts.timer(host) for host in ("cp2", "cp1"))
     assert "today" in hosts.must("kube", "get", "near", "secrets", "-n", "production")
     assert hosts.alerts == [notice]
 
@@ -261,7 +262,7 @@ def test_a_notice_that_was_not_sent_is_sent_by_the_next_run(hosts: TimerHosts, c
     assert len(hosts.alerts) == 1
 
 
-def test_a_plain_copy_alone_saves_the_last_state(hosts: TimerHosts, cluster: Namespaces) -> None:
+def set_up_plain_copy(hosts: TimerHosts, cluster: Namespaces) -> None:
     set_up(hosts, cluster)
     (hosts.root / "files").mkdir()
     recipients = f"recipients = {re.findall('age1[a-z0-9]+', hosts.key.read_text())[:1]}"
@@ -270,6 +271,80 @@ def test_a_plain_copy_alone_saves_the_last_state(hosts: TimerHosts, cluster: Nam
         f'{settings}\n[repositories.files]\nlocation = "{hosts.root}/files"\nform = "plain"\n{recipients}\n'
     )
     hosts.timer()
+
+
+def test_a_pipeline_does_not_fill_a_plain_copy_with_whole_snapshots(hosts: TimerHosts, cluster: Namespaces) -> None:
+    cluster.create("ci")
+    set_up_plain_copy(hosts, cluster)
+    cluster.delete("ci")
+    assert "extra_backup" not in hosts.timer()
+
+
+@pytest.mark.parametrize("source", ["near", "files"])
+def test_yesterday_is_not_the_extra_backup_of_that_day(hosts: TimerHosts, cluster: Namespaces, source: str) -> None:
+    hosts.wait(hours=-1 if hosts.now().hour == 23 else 0)
+    (set_up if source == "near" else set_up_plain_copy)(hosts, cluster)
+    cluster.delete("production")
+    assert "extra_backup" in hosts.timer()
+    hosts.wait(days=1)
+    assert "production" in hosts.must("kube", "get", source, "ns", "--at", "yesterday", "--identity", hosts.key)
+
+
+@pytest.mark.parametrize("format", [1, 2])
+def test_whoever_gets_an_extra_backup_unasked_is_told_of_the_one_before(
+    hosts: TimerHosts, cluster: Namespaces, format: int
+) -> None:
+    with creating_format_1() if format == 1 else nullcontext():
+        set_up(hosts, cluster)
+    cluster.delete("production")
+    hosts.timer()
+    (nightly,) = hosts.backups(extra=False)
+    for line in ("restore near --to new.db", "restore near --at latest --to latest.db", "kube get near ns"):
+        said = hosts.type(*line.split())
+        assert said.status == 0 and f"--at {nightly['id']}" in said.err
+
+
+def test_after_a_restore_the_newest_backup_has_its_objects(hosts: TimerHosts, cluster: Namespaces) -> None:
+    set_up(hosts, cluster)
+    cluster.remove(TODAY)
+    hosts.paste("kube restore near -n production")
+    assert "today" in hosts.must("kube", "get", "near", "secrets", "-n", "production")
+
+
+def test_a_repository_that_returns_before_the_compaction_gets_the_last_state(
+    hosts: TimerHosts, cluster: Namespaces
+) -> None:
+    set_up(hosts, cluster)
+    cluster.delete("production")
+    away = (hosts.root / "near").rename(hosts.root / "away")
+    for _ in range(3):
+        hosts.timer(status=3)
+    (notice,) = hosts.alerts
+    assert "could NOT be saved" in notice["text"]
+    away.rename(hosts.root / "near")
+    hosts.timer()
+    cluster.compact()
+    hosts.paste(notice["text"])
+    assert cluster.has(TODAY)
+
+
+def test_a_pipeline_that_reuses_an_old_name_leaves_the_allowance_of_the_old(
+    hosts: TimerHosts, cluster: Namespaces, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("backstay.policy.deletions._DAILY_LIMITS", ((timedelta(days=7), 4), (timedelta.min, 1)))
+    cluster.create("staging", days_ago=10)
+    set_up(hosts, cluster)
+    for _ in range(4):
+        hosts.wait(minutes=2)
+        cluster.delete("staging")
+        cluster.create("staging")
+        hosts.timer()
+    cluster.delete("production")
+    assert "extra_backup" in hosts.timer()
+
+
+def test_a_plain_copy_alone_saves_the_last_state(hosts: TimerHosts, cluster: Namespaces) -> None:
+    set_up_plain_copy(hosts, cluster)
     cluster.put(made("Secret", "later", namespace="production"))
     cluster.delete("production")
     assert "extra_backup" in hosts.timer()

@@ -76,7 +76,7 @@ class AgentRun(BaseRun):
     def plan(self) -> AgentPlan:
         """The backups that are due. Changes nothing."""
         self.look_for_deletions()
-        is_extra_due = self._has_looked and bool(unsaved_deletions(self._deletions, self._clock.now()))
+        is_extra_due = self._has_looked and bool(unsaved_deletions(self._deletions, self._copies, self._clock.now()))
         return replace(self._agent().plan(self._memory), is_extra_due=is_extra_due)
 
     def look_for_deletions(self) -> None:

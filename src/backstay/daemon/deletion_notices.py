@@ -44,7 +44,7 @@ def send_notices(extra: ExtraBackups, cluster: Cluster, access: Access, alerts: 
 def _is_due(listed: ListedDeletion, receiver: Receiver) -> bool:
     """The notice says where the last state is, so it waits for another host's backup. It does not wait after a failure."""
     deletion = listed.deletion
-    is_waiting = deletion.needs_backup and not deletion.attempts
+    is_waiting = deletion.needs_backup and not deletion.has_failed
     return deletion.deserves_notice and not is_waiting and receiver.digest not in deletion.told
 
 

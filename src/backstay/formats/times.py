@@ -52,6 +52,11 @@ class Span(NamedTuple):
     precision: timedelta = timedelta(0)
     """For a moment on the clock: the minute or second that is printed as this time."""
 
+    @property
+    def is_day(self) -> bool:
+        """Whether it is a whole day, such as `yesterday`."""
+        return self.length >= timedelta(days=1)
+
     def names(self, time: datetime) -> bool:
         """Whether `time` is printed like this. `02:00` names the backup of 02:00:06, and not the one of the night before."""
         return timedelta(0) <= time - self.begin < (self.length or self.precision)

@@ -1,4 +1,4 @@
-"""Tells the user of a repository about its breaks, because the newest backup may then not be the right one."""
+"""Tells the user of a repository about breaks and extra backups, after which the newest backup may be the wrong one."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from backstay.errors.findings import Finding
 from backstay.formats.deletion import Deletion
 from backstay.history.holds import LossFinding, warnings_among
 from backstay.history.repository_holds import hold_findings
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.extra_backups import extra_backup_warning
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
 from backstay.runtime.clock import SystemClock
@@ -34,6 +36,12 @@ def warn_of_breaks(
 
     found = warnings_among(hold_findings(repository, name_of(repository, access), cluster, find_deletion))
     warn_of((finding for finding in found if with_deletions or not _is_deletion(finding)), reporter)
+
+
+def warn_if_extra(repository: Repository, newest: Manifest, reporter: Reporter) -> None:
+    """Say so if the `newest` backup is one that nobody has asked for. Raises the errors of the storage."""
+    if warning := extra_backup_warning(repository, newest):
+        reporter.warn(warning)
 
 
 def _is_deletion(finding: Finding) -> bool:

@@ -1,4 +1,4 @@
-"""The extra backup with which `kube restore` saves etcd's history, before it searches or asks."""
+"""The extra backups with which `kube restore` saves etcd's history before it searches or asks, and then its result."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.points.selection import LATEST, choose_point
 from backstay.repository.repository import Repository
 from backstay.resolve.manual_backup import BackupRequest, ManualBackup
@@ -49,6 +50,15 @@ def back_up_history(
         target = BackupTarget(repository, state_of(access, repository), settings, SystemClock(), os.urandom)
         create_backup(target, snapshot, BackupOptions(began=taken, is_extra=True), progress)
     return ""
+
+
+def ends_with_extra_backup(source: str, sources: Sources) -> bool:
+    """Whether `source` is a repository whose newest backup is an extra one. Raises the errors of opening it."""
+    if (found := find_repository(source, sources.access)) is None:
+        return False
+    location, _, access = found
+    with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
+        return bool(extra_backups(repository, read_catalogue(repository).of_cluster(sources.cluster)[-1:]))
 
 
 def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings, is_same: IsSameEtcd) -> str:

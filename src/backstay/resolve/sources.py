@@ -137,7 +137,7 @@ class Sources:
             ):
                 yield opened
             return
-        from backstay.resolve.breaks import warn_of_breaks
+        from backstay.resolve.breaks import warn_if_extra, warn_of_breaks
         from backstay.sources.repository import open_point
 
         location, point, access = found
@@ -159,6 +159,7 @@ class Sources:
         ):
             if at in ("", "latest"):
                 warn_of_breaks(repository, access, self.cluster, reporter)
+                warn_if_extra(repository, looked_into.point.manifest, reporter)
             yield looked_into
 
 

@@ -48,11 +48,18 @@ _SAME_LOOK = timedelta(seconds=10)
 _MOST_ATTEMPTS = 3
 
 
-def unsaved_deletions(watch: DeletionWatch, now: datetime) -> list[Deletion]:
-    """The deletions for which an extra backup is due, as far as this host knows."""
+def unsaved_deletions(
+    watch: DeletionWatch, copies: Iterable[RepositoryCopy | PlainCopy], now: datetime
+) -> list[Deletion]:
+    """The deletions for which an extra backup is due, as far as this host knows.
+
+    Plain copies alone save nothing younger than a day: a pipeline's whole snapshots would take the room of the scheduled ones.
+    """
     log = watch.log
     made = list(map(as_time, log.extra_backups))
     waiting = (deletion for deletion in log.deletions if deletion.needs_backup and not deletion.is_compacted)
+    if not any(isinstance(copy, RepositoryCopy) for copy in copies):
+        waiting = (deletion for deletion in waiting if log.age_of(deletion) >= DAY)
     return [one for one in waiting if one.attempts < _MOST_ATTEMPTS and is_within_allowance(log.age_of(one), made, now)]
 
 
@@ -78,8 +85,8 @@ class ExtraBackups:
         self._give_up(self._waiting)
         if not self._waiting or self._leave_to_other_host(found):
             return ()
-        self.watch.update([replace(deletion, attempts=deletion.attempts + 1) for deletion in self._waiting])
         results = self._back_up(list(found)) if found else answers
+        self.watch.update([replace(deletion, has_failed=True) for deletion in self._waiting])
         return tuple(_outcome_of(name, result) for name, result in results.items())
 
     def claim_notices(self, deletions: Sequence[Deletion]) -> list[Deletion]:
@@ -101,7 +108,7 @@ class ExtraBackups:
 
     def _give_up(self, deletions: Iterable[Deletion]) -> None:
         """End the wait of `deletions`, unless a backup is due. That one would save them all."""
-        if not unsaved_deletions(self.watch, self.clock.now()):
+        if not unsaved_deletions(self.watch, self.copies.values(), self.clock.now()):
             self.watch.update([replace(deletion, needs_backup=False) for deletion in deletions])
 
     def _leave_to_archive(self) -> bool:
@@ -145,6 +152,7 @@ class ExtraBackups:
     def _back_up(self, names: Sequence[str]) -> Mapping[str, Stored | errors.BackstayError]:
         taken = self.clock.now()
         # An attempt counts before it begins, so that one which kills the run is not repeated for ever.
+        self.watch.update([replace(deletion, attempts=deletion.attempts + 1) for deletion in self._waiting])
         self._count(taken)
         with suppress(errors.BackstayError):  # a full disk must not prevent the backup; the end of the run reports it
             self.watch.store()

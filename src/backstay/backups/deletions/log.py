@@ -64,6 +64,9 @@ class Deletion:
     is_compacted: bool = False
     """Whether etcd has forgotten that state since the deletion was noticed."""
     attempts: int = 0
+    """How often etcd was read for it. A run that has reached no storage does not count."""
+    has_failed: bool = False
+    """Whether a run could not save it."""
     saved: SavedState | None = None
     told: tuple[str, ...] = ()
     """A digest of each receiver that has got the notice, from any host."""
@@ -122,8 +125,12 @@ class DeletionLog:
     extra_backups: tuple[float, ...] = ()
 
     def age_of(self, deletion: Deletion) -> timedelta:
-        """The age that counts for the allowance. A namespace that was restored this week looks new, but is not."""
-        return max(other.age for other in self.deletions if other.key == deletion.key)
+        """The age that counts for the allowance. A namespace that was restored this week looks new, but is not.
+
+        That holds once: a pipeline that reuses the name of an old namespace would use up the allowance of the old ones.
+        """
+        earlier = [one for one in self.deletions if one.key == deletion.key and one.noticed < deletion.noticed]
+        return max(one.age for one in (*earlier[-1:], deletion))
 
 
 def as_time(seconds: float) -> datetime:

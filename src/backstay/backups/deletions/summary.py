@@ -73,9 +73,15 @@ class ListedDeletion:
         deletion = self.deletion
         if deletion.saved is not None and now.timestamp() < deletion.saved.until:
             return f"Its last state is kept until {day_text(as_time(deletion.saved.until), now)}."
-        if deletion.needs_backup and not deletion.is_compacted:
-            return "etcd keeps its last state for a few minutes; the next run saves it."
-        return "An earlier backup had it, perhaps without its last changes."
+        if not deletion.needs_backup or deletion.is_compacted:
+            return "An earlier backup had it, perhaps without its last changes."
+        if deletion.has_failed:
+            return advice(
+                "Its last state could NOT be saved, and etcd forgets it within minutes. "
+                "Run `backstay snapshot save FILE` now; that file has it at revision {}.",
+                deletion.revision,
+            )
+        return "etcd keeps its last state for a few minutes; the next run saves it."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -99,6 +99,8 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
     cluster = _chosen_cluster(found, folder, cluster_name)
     fitting = _oldest_first([file for file in found.files_of(cluster) if wanted.fits(file)], cluster, folder)
     fitting = [file for place, file in enumerate(fitting) if not _is_outdated(file, fitting[:place])]
+    if wanted.span is not None and wanted.span.is_day:
+        fitting = [file for file in fitting if not file.is_extra] or fitting
     if len(fitting) <= wanted.back:
         _refuse_unreadable([file for file in found.files if wanted.fits(file)], None)
         raise _not_found(found, cluster, folder, wanted)

@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.backups.folder.clusters import Cluster, ClusterSorter
 from backstay.backups.folder.scan import Candidate, FileRole, find_candidates, series_of
 from backstay.backups.folder.timestamps import CLOCK_SKEW, TimeSource, UnclearDate, dated_path
-from backstay.backups.plain.destination import assessment_beside
+from backstay.backups.plain.destination import assessment_beside, is_extra_file
 from backstay.errors.findings import Finding, Severity
 from backstay.snapshot.opened import Unpacking, open_store
 from backstay.snapshot.verify import Level, verify
@@ -68,6 +68,7 @@ class SnapshotFile:
     """The error that kept an unreadable file from being opened."""
     is_stale: bool = False
     """Whether its record says that its data may be older than its time."""
+    is_extra: bool = False
 
     @property
     def is_usable(self) -> bool:
@@ -138,7 +139,7 @@ def survey(
             files.append(file)
             continue
         files.append(_verified(file, sorter, silent, level, etcd_version))
-        usable[series] += files[-1].is_usable
+        usable[series] += files[-1].is_usable and not file.is_extra
         progress.advance(file.size)
     progress.finish()
     if len(sorter.clusters()) > 1 and any(file.outcome is Outcome.UNREAD for file in files):
@@ -163,7 +164,7 @@ def _listed(candidate: Candidate, now: datetime) -> SnapshotFile:
     changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
     outcome = _OUTCOME_OF_ROLE[candidate.kind]
     file = SnapshotFile(candidate.path, candidate.size, changed, TimeSource.FILE, changed, outcome, candidate.why)
-    file = replace(file, is_stale=assessment_beside(candidate.path).is_stale)
+    file = replace(file, is_stale=assessment_beside(candidate.path).is_stale, is_extra=is_extra_file(candidate.path))
     try:
         time, source = dated_path(candidate.path.absolute(), changed, changed.astimezone().tzinfo or UTC)
         if not timedelta(0) <= changed - time <= _LONGEST_SAVE:

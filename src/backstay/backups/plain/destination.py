@@ -175,6 +175,14 @@ def assessment_beside(file: Path) -> Assessment:
         return NOT_ASSESSED
 
 
+def is_extra_file(file: Path) -> bool:
+    """Whether the record beside a local `file` calls it an extra backup."""
+    try:
+        return is_extra(read_small(Path(record_name(str(file)))))
+    except OSError:
+        return False
+
+
 def comparison_at(destination: Destination, backup: str) -> RecordedComparison:
     """The comparison in the record of `backup`. Raises the errors of the store."""
     return comparison_of(_fetched(destination, record_name(backup)))

@@ -157,6 +157,8 @@ class Candidate:
     """Reads the certificates and the configuration that were stored with the backup."""
     is_incomplete: bool = False
     """Whether its host has found that it lacks a file of the control plane."""
+    extra_backup_warning: Callable[[], str] = str
+    """For an extra backup: says that it may have the result of an accident."""
 
     def command_for_companions(self, directory: str) -> Command:
         """The command that writes the files of this backup into a new `directory`."""

@@ -356,6 +356,8 @@ def _doubts(comparison: SourceComparison, reading: Reading) -> Iterator[str]:
         yield f"{reading.name} may be the wrong source: {why}"
     if reading.unread is not None:
         yield Routine(f"the records of {reading.name} are not verified yet; if they are damaged, backstay plans again")
+    if reading.local.files is None and (warning := reading.candidate.extra_backup_warning()):
+        yield warning
     if reading.damage:
         yield reading.damage
 

@@ -30,6 +30,7 @@ from backstay.repository.lineage.catalogue import DAMAGE, facts_of, read_catalog
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.stale_backups import hidden_by_stale
 from backstay.repository.points.companions import CompanionFile, companions_of, contents_of
+from backstay.repository.points.extra_backups import extra_backup_warning, regular_backups
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import has_most_keys_back, read_break_holds, recovery_that_released
@@ -41,7 +42,7 @@ from backstay.verdict.source_options import SourceOptions
 
 MOST_HISTORIES = 8
 BACKUPS_PER_HISTORY = 3
-"""The older ones are used if the last backup is damaged."""
+"""The older ones are used if the last backup is damaged. Extra backups rest on the same full one, so they take no other's place."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,9 +91,10 @@ class Backups:
             backups = replace(
                 self, is_last_resort=self.is_last_resort or is_settled or history[-1].lineage in of_spares
             )
+            last = self._last_backups(history) if number < MOST_HISTORIES else set()
             later: Candidate | None = None
             for age, point in enumerate(reversed(history)):
-                if point.id in known or (age < BACKUPS_PER_HISTORY and number < MOST_HISTORIES):
+                if point.id in known or point.id in last:
                     later = replace(
                         backups.candidate(State(point)),
                         is_held=point.id in held,
@@ -114,6 +116,10 @@ class Backups:
         """A reader for each set of companions, the newest first. Backups share a set until a file changes."""
         sets = {run.name: point for point in self.points for run in point.of_kind(ObjectClass.COMPANIONS)}
         return (partial(self._companions, point) for point in reversed(sets.values()))
+
+    def _last_backups(self, history: Sequence[Manifest]) -> set[str]:
+        regular = regular_backups(self.repository, history)
+        return {point.id for point in (*history[-BACKUPS_PER_HISTORY:], *regular[-BACKUPS_PER_HISTORY:])}
 
     def _is_old_import(self, point: Manifest) -> bool:
         """Whether `point` is an imported file from before a backup that a host has made.
@@ -156,6 +162,7 @@ class Backups:
             open_unread=partial(open_unread, self.repository, point) if is_backup and state.window is None else None,
             companions=partial(self._completed_companions, point),
             is_incomplete=point.assessment.complete is Answer.NO,
+            extra_backup_warning=partial(extra_backup_warning, self.repository, point) if is_backup else str,
         )
 
     @contextmanager

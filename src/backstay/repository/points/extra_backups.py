@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from backstay.errors.suggest import fragment
 from backstay.repository.document_fields import FORMAT_1
+from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.tags import EXTRA_TAG, read_tags
 from backstay.repository.repository import Repository
@@ -20,6 +22,23 @@ def extra_backups(repository: Repository, points: Sequence[Manifest]) -> frozens
     if of_format_1:
         extra |= of_format_1 & tagged_as_extra(repository)
     return frozenset(extra)
+
+
+def regular_backups(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
+    """The scheduled and manual backups among `points`. Raises the errors of the storage."""
+    extra = extra_backups(repository, points)
+    return [point for point in points if point.id not in extra]
+
+
+def extra_backup_warning(repository: Repository, point: Manifest) -> str:
+    """What a person who expects last night's backup must know about `point`; empty unless it is an extra backup."""
+    if not extra_backups(repository, [point]):
+        return ""
+    warning = f"{point.id} is an extra backup from after a deletion or another accident, and may lack what was lost"
+    earlier = [other for other in read_catalogue(repository).of_cluster(point.cluster) if other.time < point.time]
+    if not (regular := regular_backups(repository, earlier)):
+        return warning
+    return f"{warning}; `{fragment('--at {}', regular[-1].id)}` is the scheduled or manual backup before it"
 
 
 def tagged_as_extra(repository: Repository) -> frozenset[str]:

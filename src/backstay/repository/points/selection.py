@@ -9,7 +9,7 @@
     2026-11-25T00:10          a time, here any time in that minute; in UTC, or with an offset (+02:00)
     2026-11-25T00:10:07       a second; if no backup was made in it, the archive may have the revision of that second
     20261125                  the day, if the revisions of all points are lower than this number
-    yesterday                 the newest point of that day
+    yesterday                 the newest point of that day; an extra backup only if the day has no other
     yesterday 07:00, 2h       the backup of that minute, else the data at that moment; `2h` is two hours ago
     before 2026-11-25         the data at the end of the day before; also `before friday`
     before-delete:KEY         the last state before the deletion of the key began (`before_delete`)
@@ -39,6 +39,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.stale_backups import without_outdated
 from backstay.repository.notes.tags import is_tag, read_tags
 from backstay.repository.points.before_delete import before_delete
+from backstay.repository.points.extra_backups import regular_backups
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
 
@@ -94,10 +95,10 @@ def choose(
         if any(point.lineage == wanted for point in points):  # an id may happen to have no letter
             return State(_one_with_id(points, wanted))
         if (day := _day(wanted)) and _is_above_all(repository, points, int(wanted)):
-            return _at_time(_by_age(repository, points), wanted, day, timeline, now)
+            return _at_time(repository, points, wanted, day, timeline, now)
         return _at_revision(repository, _of_one_cluster(points), int(wanted), timeline)
     if span := _span(wanted):
-        return _at_time(_by_age(repository, points), wanted, span, timeline, now)
+        return _at_time(repository, points, wanted, span, timeline, now)
     return _named(repository, points, wanted, timeline, now)
 
 
@@ -132,9 +133,9 @@ def _named(
     if _ID.fullmatch(wanted) and (span is None or any(point.lineage.startswith(wanted) for point in points)):
         return State(_one_with_id(points, wanted))
     if span is not None:
-        meant = f"{span.begin:%Y-%m-%d}" if span.length >= timedelta(days=1) else f"{span.begin:%Y-%m-%d %H:%M} UTC"
+        meant = f"{span.begin:%Y-%m-%d}" if span.is_day else f"{span.begin:%Y-%m-%d %H:%M} UTC"
         named = f"{wanted} ({meant})" if span.length else meant
-        return _at_time(_by_age(repository, points), named, span, timeline, now)
+        return _at_time(repository, points, named, span, timeline, now)
     if similar := difflib.get_close_matches(wanted.lower(), _WORDS, n=1, cutoff=0.8):
         raise errors.USAGE.error(
             f"no {'' if locked is None else 'readable '}backup has the name `{wanted}`",
@@ -250,7 +251,15 @@ def _span(wanted: str, read: Callable[[str], Span | None] = read_time) -> Span |
         raise errors.USAGE.error(f"`{wanted}` is not a valid time", why=str(problem)) from problem
 
 
-def _at_time(points: Sequence[Manifest], wanted: str, span: Span, timeline: Timeline | None, now: datetime) -> State:
+def _at_time(
+    repository: Repository,
+    points: Sequence[Manifest],
+    wanted: str,
+    span: Span,
+    timeline: Timeline | None,
+    now: datetime,
+) -> State:
+    points = _by_age(repository, points)
     begin = span.begin
     width = span.length
     step = ""
@@ -259,6 +268,8 @@ def _at_time(points: Sequence[Manifest], wanted: str, span: Span, timeline: Time
     elif begin > now:
         step = f"a time without an offset is in UTC, where it is now {now:%H:%M}; for a local time, add the offset, as in +02:00"
     fitting = [point for point in points if span.admits(point.time)]
+    if span.is_day:  # people go back a day to undo the very accident that has caused an extra backup
+        fitting = regular_backups(repository, fitting) or fitting
     if timeline is not None and timeline.has_archive and not (fitting and span.names(fitting[-1].time)):
         return _in_archive(timeline, wanted, span, fitting[-1] if fitting else None, step, now)
     if fitting:

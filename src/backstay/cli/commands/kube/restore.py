@@ -320,6 +320,8 @@ def command(
             _plain(plan, head, is_verified=True),
             lambda: wrapped_lines(result_text(plan, whole)) + other_losses_text(plan) + way_back,
         )
+        if (count or plan.pruned) and not into_other_cluster:
+            finder.back_up_result(living.present)
         restore.require_success(plan)
         reminding.close()
         restore.require_no_doubt(plan)

@@ -31,7 +31,7 @@ from backstay.kube.safe_access import text
 from backstay.policy.retention.policy import EXTRA_KEPT
 from backstay.resolve.folder_search import FolderSearch
 from backstay.resolve.folders import is_folder, older_snapshots
-from backstay.resolve.history_backup import back_up_history
+from backstay.resolve.history_backup import back_up_history, ends_with_extra_backup
 from backstay.resolve.last_whole_state import StateSearch, state_search
 from backstay.resolve.point_in_time import is_live, names_revision
 from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
@@ -118,6 +118,20 @@ class StateFinder:
         else:
             yield self.as_typed()
 
+    def back_up_result(self, present: Present) -> None:
+        """Store the repaired cluster if the newest backup is an extra one. A recovery would else bring the accident back."""
+        if self._why_unsaved:
+            return
+        self.kube = replace(self.kube, sources=replace(self.kube.sources, live_snapshot=None))
+        try:
+            if ends_with_extra_backup(self._source, self.kube.sources):
+                with ExitStack() as kept:
+                    self._back_up_etcd(present, kept)
+        except errors.BackstayError as problem:
+            self._why_unsaved = problem.what
+        if self._why_unsaved:
+            self._call.reporting.note(f"the result is not backed up yet: {self._why_unsaved}")
+
     def _is_only_in_etcd(self) -> bool:
         """`kube lost` and dry runs print the names of states that only the running etcd has."""
         if self._source == LIVE:
@@ -139,16 +153,19 @@ class StateFinder:
         with ExitStack() as kept:
             if not self._call.dry_run:
                 try:
-                    self._secure_history(present, kept)
+                    if self._back_up_etcd(present, kept):
+                        kept_for = span_text(EXTRA_KEPT)
+                        self._call.reporting.note(f"etcd's history is saved in {self._source} for {kept_for}")
                 except errors.BackstayError as problem:
                     self._why_unsaved = problem.what
             yield
 
-    def _secure_history(self, present: Present, kept: ExitStack) -> None:
+    def _back_up_etcd(self, present: Present, kept: ExitStack) -> bool:
+        """Take a snapshot that lasts as long as `kept`. Returns whether it is stored as an extra backup."""
         kube = self.kube
         with self._history(present) as history, ExitStack() as shown:
             if history.live is None:
-                return
+                return False
             progress = self._call.reporting.watch()
             shown.callback(progress.finish)
             taken = self._call.now()
@@ -160,8 +177,7 @@ class StateFinder:
             self._why_unsaved = back_up_history(
                 snapshot, taken, self._source, kube.sources, history.is_of_running_etcd, progress
             )
-        if not self._why_unsaved:
-            self._call.reporting.note(f"etcd's history is saved in {self._source} for {span_text(EXTRA_KEPT)}")
+        return not self._why_unsaved
 
     def _search(self, history: RecentHistory) -> AbstractContextManager[StateSearch]:
         kube = self.kube

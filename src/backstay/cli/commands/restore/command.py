@@ -44,7 +44,7 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import LATEST, choose, choose_newest
 from backstay.repository.points.store_keys import store_keys
 from backstay.repository.repository import Repository
-from backstay.resolve.breaks import warn_of_breaks
+from backstay.resolve.breaks import warn_if_extra, warn_of_breaks
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
 from backstay.runtime.malloc import keep_small_blocks
@@ -236,9 +236,13 @@ def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluste
         warn_of_breaks(repository, call.access, cluster, call.reporting)
     if at is None:
         state, problem = choose_newest(repository, points)
+        if state.window is None:
+            warn_if_extra(repository, state.point, call.reporting)
         return _Choice(state, points[-1], catalogue.last_of(state.point.lineage), problem)
     say_zone(at, call.reporting)
     state = choose(repository, points, at)
+    if at == LATEST:
+        warn_if_extra(repository, state.point, call.reporting)
     return _Choice(state, state.point, catalogue.last_of(state.point.lineage))
 
 
