@@ -27,6 +27,8 @@ from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.console.console_pages import follow
 from tests.support.console.console_server import served
 from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import ControlPlane
 from tests.support.kubernetes import small_cluster
 from tests.support.kubernetes.namespace_lives import Namespaces
 from tests.support.kubernetes.small_api_server import SmallApiServer
@@ -202,6 +204,43 @@ def test_an_empty_namespace_of_the_same_name_hides_nothing(hosts: TimerHosts, cl
     cluster.compact()
     hosts.paste(hosts.must("status"))
     assert cluster.has(TODAY) and len(hosts.alerts) == 1
+
+
+def test_a_namespace_that_was_emptied_first_is_listed_with_its_objects(hosts: TimerHosts, cluster: Namespaces) -> None:
+    set_up(hosts, cluster)
+    cluster.remove("configmaps/production/")
+    cluster.remove("secrets/production/")
+    cluster.delete("production")
+    cluster.create("production", 0)
+    hosts.timer()
+    cluster.compact()
+    (notice,) = hosts.alerts
+    assert "lacks 4 objects" in notice["text"]
+    hosts.paste(notice["text"])
+    assert cluster.has(TODAY) and not hosts.listed()
+
+
+def plan_recovery(hosts: TimerHosts) -> Any:
+    words = ("recover", "--from", "near", "--identity", hosts.key, "--plan", "-o", "json")
+    return json.loads(hosts.must(*words, host="node"))
+
+
+def test_recover_names_an_extra_backup_and_falls_back_beyond_their_damaged_base(
+    hosts: TimerHosts, cluster: Namespaces
+) -> None:
+    set_up(hosts, cluster)
+    hosts.wait(days=1)
+    hosts.timer()
+    for number in range(3):
+        cluster.delete(f"team-{number}")
+        hosts.timer()
+    older, nightly = hosts.backups(extra=False)
+    ControlPlane(hosts.root / "node", peers.newest())
+    hosts.variables["BACKSTAY_HOST_ROOT"] = str(hosts.root / "node")
+    notices = plan_recovery(hosts)["notices"]
+    max(hosts.root.glob("near/runs/*/base/*/*/*/*")).unlink()
+    assert older["id"] in plan_recovery(hosts)["source"]
+    assert any(f"--at {nightly['id']}" in notice for notice in notices)
 
 
 def test_a_definition_is_saved_and_listed_without_a_notice(hosts: TimerHosts, cluster: Namespaces) -> None:

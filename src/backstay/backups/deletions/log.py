@@ -56,6 +56,8 @@ class Deletion:
     was_backed_up: bool = False
     """Whether a scheduled or manual backup had this name. Only then are people told."""
     contents: Contents | None = None
+    was_emptied: bool = False
+    """Whether its objects had gone first, as by `helm uninstall`. Then `contents` are those of the last backup."""
     exists_again: bool = False
     restored: int | None = None
     """The revision at which this host, which has saved it, first saw all of it again."""
@@ -102,9 +104,14 @@ class Deletion:
         return len(self.contents.missing) if self.exists_again else self.contents.objects
 
     @property
+    def saved_contents(self) -> SavedState | None:
+        """Where its objects are known to be, at `revision`. Without that, a restore must search for them."""
+        return None if self.was_emptied else self.saved
+
+    @property
     def state(self) -> str:
         """The state before it, as --at takes it; empty if no repository is known to have it."""
-        if self.saved is None or self.saved.is_file:
+        if self.saved is None or self.saved.is_file or self.was_emptied:
             return ""
         return f"{self.saved.backup}@{self.revision}" if self.saved.backup else str(self.revision)
 

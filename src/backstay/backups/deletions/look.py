@@ -101,13 +101,16 @@ class DeletionWatch:
             if deletion.key not in in_backup and not is_older:
                 yield deletion
                 continue
-            contents = in_backup.get(deletion.key) if table.folders else None
+            contents = backed_up = in_backup.get(deletion.key) if table.folders else None
             # Without the mark of a beginning, the objects may have gone before that revision.
             is_exact = deletion.time is not None or contents is None
             if deletion.revision is not None and is_exact and number < _MOST_COUNTED:
                 with suppress(errors.RevisionCompacted):
                     contents = contents_in_etcd(client, deletion, deletion.revision)
-            yield replace(deletion, was_backed_up=True, contents=contents)
+            if backed_up is not None and backed_up.missing and contents is not None and not contents.missing:
+                yield replace(deletion, was_backed_up=True, contents=backed_up, was_emptied=True)
+            else:
+                yield replace(deletion, was_backed_up=True, contents=contents)
 
     def _keys_of_last_backup(self) -> KeyTable:
         own = [

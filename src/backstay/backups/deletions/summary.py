@@ -71,11 +71,13 @@ class ListedDeletion:
 
     def _protection(self, now: datetime) -> str:
         deletion = self.deletion
+        if deletion.was_emptied:
+            return "Its objects were deleted first, so their last changes may be missing."
         if deletion.saved is not None and now.timestamp() < deletion.saved.until:
             return f"Its last state is kept until {day_text(as_time(deletion.saved.until), now)}."
         if not deletion.needs_backup or deletion.is_compacted:
             return "An earlier backup had it, perhaps without its last changes."
-        if deletion.has_failed:
+        if deletion.has_failed and deletion.revision is not None:
             return advice(
                 "Its last state could NOT be saved, and etcd forgets it within minutes. "
                 "Run `backstay snapshot save FILE` now; that file has it at revision {}.",
@@ -119,7 +121,7 @@ def list_deletions(deletions: Sequence[Deletion], source: str, cluster: str) -> 
     gone = (deletion for deletion in reversed(deletions) if deletion.was_backed_up and not deletion.is_back)
     largest: dict[str, ListedDeletion] = {}
     for deletion in sorted(gone, key=lambda one: -(one.missing or 0)):
-        saved = deletion.saved
+        saved = deletion.saved_contents
         listed = ListedDeletion(
             deletion=deletion,
             source=source if saved is None else saved.source,
@@ -152,8 +154,8 @@ def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> s
 def _choice(deletion: Deletion, *, is_last: bool) -> Command:
     """A restore finds the last accident by itself, with all that belongs to it. An earlier one needs the name of its state."""
     objects = fragment(" -n {}", deletion.name) if deletion.is_namespace else fragment(" {}", f"crd/{deletion.name}")
-    if deletion.saved is None or deletion.revision is None:
+    if deletion.saved_contents is None or deletion.revision is None:
         return objects
-    if deletion.saved.is_file:
+    if deletion.saved_contents.is_file:
         return fragment("{} --revision {}", objects, deletion.revision)
     return objects if is_last else fragment("{} --at {}", objects, deletion.state)
