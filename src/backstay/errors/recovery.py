@@ -96,8 +96,8 @@ class RecoveryOvertaken(BackstayError):
         code="recovery-overtaken",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="Another recovery of this host began while you were reading the plan. The plan is out of date, so backstay "
-        "changed nothing.",
+        meaning="Another recovery of this host has begun since the plan was made, or etcd has got other data. The plan is out of "
+        "date, so backstay has not replaced the data.",
         next_step="run `sudo backstay doctor`; if the control plane is still down, repeat your `recover` command",
     )
 

@@ -12,8 +12,9 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.history.fingerprint import fingerprint_of
+from backstay.host.control_plane import is_locked
 from backstay.recover.bootstrap.old_cluster import stored_in
-from backstay.snapshot.opened import open_file
+from backstay.snapshot.opened import open_directory, open_file
 from backstay.verdict.state import FIRST_REVISION
 
 
@@ -32,16 +33,29 @@ def stamp_of(data_directory: Path) -> DataStamp:
     return DataStamp()
 
 
+def newest_revision(data_directory: Path, log_directory: Path | None = None) -> int:
+    """The revision of a member with the writes in its log; that of its database alone if it runs, or if the log is unusable.
+
+    The database is not enough: `backstay serve` has its recent writes only in the log, even after a clean stop.
+    """
+    database = _database(data_directory)
+    with suppress(errors.BackstayError, OSError):
+        if not is_locked(database):
+            with open_directory(data_directory, wal_directory=log_directory, adopt_log=True) as store:
+                return store.revision
+    return stored_in(database).revision
+
+
 def has_other_data(data_directory: Path, earlier: DataStamp, *, was_empty: bool) -> bool:
     """Whether the member has data that a plan has not seen: another database with writes, or its first keys of users.
 
     A new database without a write does not count, because an etcd that fails at each start creates one.
     """
     database = _database(data_directory)
+    if stamp_of(data_directory) != earlier:
+        return newest_revision(data_directory) > FIRST_REVISION
     if stored_in(database).revision <= FIRST_REVISION:
         return False
-    if stamp_of(data_directory) != earlier:
-        return True
     with suppress(errors.BackstayError):
         if was_empty:
             with open_file(database) as store:

@@ -388,7 +388,7 @@ class Recovery:
         Raises as `refuse_emptying` does, unless other hosts may have the old data.
         """
         journal, _ = self._rollback_target(before)
-        loss = loss_of(journal, self._tools.clock)
+        loss = loss_of(journal, self._tools.credentials, self._tools.clock)
         if loss.old_data is not OldData.PRESENT and isinstance(journal.plan, RecoverPlan) and not journal.expected:
             _refuse_without_old_data(journal)
             refuse_emptying([loss], cluster_name)

@@ -23,6 +23,7 @@ from backstay.history.fingerprint import fingerprint_of
 from backstay.host.control_plane import is_locked
 from backstay.recover.bootstrap.old_cluster import stored
 from backstay.recover.bootstrap.plan import RecoverPlan
+from backstay.recover.data_stamp import newest_revision
 from backstay.recover.host.bootstrap_guard import has_log
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.join.plan import JoinPlan
@@ -89,7 +90,7 @@ class RollbackLoss:
         return f"{writes} in the {span_text(timedelta(seconds=max(1, self.seconds)))} since that recovery"
 
 
-def loss_of(journal: RecoveryJournal, clock: Clock) -> RollbackLoss:
+def loss_of(journal: RecoveryJournal, credentials: Credentials, clock: Clock) -> RollbackLoss:
     """What the rollback of `journal` loses. An etcd that runs may still get writes, so its writes span the time until now."""
     plan, directory = journal.plan, journal.plan.data_directory
     writes: int | None = 0
@@ -98,7 +99,7 @@ def loss_of(journal: RecoveryJournal, clock: Clock) -> RollbackLoss:
         first = (
             plan.revision_after if isinstance(plan, RecoverPlan) else (journal.result("compare") or {}).get("revision")
         )
-        present = stored(directory).revision
+        present = max(newest_revision(directory, plan.log_directory), _served_revision(plan, credentials, clock))
         if not all(swap.is_untouched for swap in plan.exchanges):
             writes = present - first if first and present >= first else None
         end = clock.now().timestamp() if is_locked(directory / "member" / "snap" / "db") else changed / 1e9
@@ -111,6 +112,19 @@ def loss_of(journal: RecoveryJournal, clock: Clock) -> RollbackLoss:
         seconds=seconds,
         old_data=_old_data(plan) if journal.state is State.FINISHED else OldData.PRESENT,
     )
+
+
+def _served_revision(plan: HostPlan, credentials: Credentials, clock: Clock) -> int:
+    """The revision of the recovered etcd, whose log cannot be opened while it runs; 0 if it does not answer."""
+    if not isinstance(plan, RecoverPlan) or not is_locked(plan.own.database) or not accepts(plan.client_url):
+        return 0
+    login = credentials.with_defaults(plan.credentials)
+    try:
+        with Client(with_short_deadline([plan.client_url], login), clock=clock) as client:
+            header = client.maintenance.status().header
+    except BackstayError:
+        return 0
+    return header.revision if hex_id(header.member_id) == plan.founder else 0
 
 
 def open_old_data(plan: HostPlan) -> OpenedStore:

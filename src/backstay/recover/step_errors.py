@@ -17,7 +17,7 @@ from backstay.recover.journal import RecoveryJournal
 from backstay.recover.states import IN_ROLLBACK
 from backstay.runtime.clock import Clock
 
-_NEED_ROLLBACK = (errors.RecoveryUnproven, RestoredDataLost)
+_NEED_ROLLBACK = (errors.RecoveryUnproven, errors.RecoveryOvertaken, RestoredDataLost)
 """The remedy of these errors is a rollback."""
 _FINAL = (errors.FounderUnknown, IncompleteCopy, LearnerRemoved)
 """After these errors, a join cannot be resumed. Their remedies say how to go on."""

@@ -196,7 +196,7 @@ def check_rollback(
                 f"{', '.join(later)} joined the cluster after this recovery, and would keep the recovered data",
                 next_step=advice("remove each of these members first: `sudo backstay recover --leave NAME`"),
             )
-    return tuple(loss_of(own, session.clock) for own in recoveries)
+    return tuple(loss_of(own, this_host(session, request).tools.credentials, session.clock) for own in recoveries)
 
 
 def stop_new_member(session: Session, request: Request) -> None:
