@@ -10,6 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from backstay import errors
+from backstay.recover.data_stamp import DataStamp, has_other_data
 from tests.support.harness.peers import Peer
 from tests.support.hosts.workstation import Workstation, free_port, new_workstation
 
@@ -18,14 +19,15 @@ _DIES = """
 import os, sys
 from backstay.cli.app import run
 def rename(old, new, *, real=os.rename, **options):
-    real(old, new, **options)
+    if sys.argv[1]:
+        real(old, new, **options)
     if str(new).endswith(sys.argv[1]):
         os.kill(os.getpid(), 9)
 import backstay.host.member.data_dir_swap as swap
 swap.move = lambda old, new, disk: rename(old, new)
 run(["recover", "--yes"])
 """
-"""A recovery that is killed when it has given a directory a name with this end."""
+"""A recovery that is killed when it has given a directory a name with this end; for "", before it renames any."""
 
 
 class Store:
@@ -130,6 +132,53 @@ def test_a_store_that_was_started_in_another_directory_gets_its_last_writes_back
     workstation.start(f"cd far/away && {store.command}")
     store.follow_doctor(is_running=True)
     assert "unsaved" in store.ask("get late")
+
+
+def test_the_store_of_another_project_on_the_same_port_is_left_alone(
+    workstation: Workstation, newest_peer: Peer
+) -> None:
+    store = Store(workstation, "plain", newest_peer)
+    workstation.stop()
+    workstation.user.run("-c", "import os; os.mkdir('blog')")
+    workstation.start(f"cd blog && {store.command}")
+    store.ask("put post unsaved")
+    workstation.type(f"cd blog && backstay config init --to backups {store.client}")
+    workstation.stop()
+    shutil.rmtree(store.data)
+    store.follow_doctor()
+    assert store.data.exists()
+    assert not list(workstation.home.glob("blog/default.etcd.*"))
+
+
+def test_a_store_whose_working_directory_is_deleted_is_saved_before_it_is_stopped(workstation: Workstation) -> None:
+    url = f"http://127.0.0.1:{workstation.port}"
+    workstation.user.run("-c", "import os; os.mkdir('work')")
+    workstation.start(f"cd work && backstay serve --listen-client-urls {url}")
+    workstation.type(f"backstay put color unsaved --endpoints {url}")
+    shutil.rmtree(workstation.home / "work")
+    assert "first save" in workstation.type(f"backstay doctor --endpoints {url}", 4)
+
+
+def test_resume_and_rollback_count_the_writes_that_are_only_in_the_log(
+    workstation: Workstation, newest_peer: Peer
+) -> None:
+    store = Store(workstation, "plain", newest_peer)
+    workstation.stop()
+    assert workstation.user.run("-c", _DIES, "").returncode == -signal.SIGKILL
+    workstation.start(store.command)
+    store.ask("put meanwhile unsaved")
+    workstation.stop()
+    assert has_other_data(store.data, DataStamp(), was_empty=True)
+    workstation.type("backstay recover --resume", errors.RECOVERY_OVERTAKEN.exit_status)
+    workstation.type(workstation.printed("backstay recover --rollback") + " --yes")
+    workstation.type("backstay recover --yes")
+    workstation.start(store.command)
+    assert "unsaved" in store.ask("get meanwhile")
+
+    store.ask("put afterwards unsaved")
+    assert "1 write" in workstation.type("backstay recover --rollback --dry-run")
+    workstation.stop()
+    assert "1 write" in workstation.type("backstay recover --rollback --dry-run")
 
 
 def test_a_store_that_is_not_known_is_not_guessed(workstation: Workstation, newest_peer: Peer) -> None:

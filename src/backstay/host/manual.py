@@ -31,15 +31,19 @@ from backstay.runtime.small_files import read_small
 _log = logging.getLogger(__name__)
 
 _MOST_SAVED = 32
-_SETTING = re.compile(r"ETCD_(?!\w*(PASSWORD|SECRET))[A-Z0-9_]+")
-"""The variables that are saved and printed. etcd takes no secret from a variable, but scripts around it do."""
+_VARIABLE = re.compile(r"ETCD_[A-Z0-9_]+")
+_SECRET_NAME = re.compile(r"PASS|SECRET|CRED|_(PWD?|USER|AUTH|KEY|KEY_ID|TOKEN)$")
+_HARMLESS_NAME = re.compile(r"ETCD_(INITIAL_CLUSTER_TOKEN|AUTH_TOKEN|(PEER_)?CLIENT_CERT_AUTH)")
+"""Settings of etcd that only sound like secrets."""
+_LOGIN_IN_URL = re.compile(r"://[^/,]*@")
 
 
 class ManualEtcd(NamedTuple):
-    """An etcd, and how it was started."""
+    """An etcd, how it was started, and each backstay.toml that has backed it up."""
 
     etcd: Installation
     start: ManualStart
+    configurations: frozenset[str] = frozenset()
 
     @property
     def data_directory(self) -> Path:
@@ -84,7 +88,8 @@ def saved_etcds(state: Path) -> Iterator[ManualEtcd]:
         try:
             fields = json.loads(read_small(path))
             start = ManualStart(**{name: fields[name] for name in ManualStart._fields})
-            yield ManualEtcd(start.describe(), start)
+            configurations = frozenset(filter(os.path.isfile, fields["configurations"]))
+            yield ManualEtcd(start.describe(), start, configurations)
         except (OSError, ValueError, LookupError, TypeError, AttributeError) as problem:
             _log.info("%s cannot be used: %r", path, problem)
 
@@ -93,7 +98,7 @@ def save_start(found: ManualEtcd, state: Path) -> None:
     """Save how a running etcd was started. Raises nothing, because a backup must not fail for it."""
     directory = StateDirectory(state).manual_starts
     path = directory / f"{hashlib.sha256(bytes(found.data_directory)).hexdigest()[:16]}.json"
-    content = json.dumps(found.start._asdict()).encode()
+    content = json.dumps({**found.start._asdict(), "configurations": sorted(found.configurations)}).encode()
     try:
         if _saved_files(state)[:1] == [path] and path.read_bytes() == content:
             return
@@ -104,6 +109,13 @@ def save_start(found: ManualEtcd, state: Path) -> None:
             old.unlink()
     except (OSError, BackstayError) as problem:
         _log.info("cannot save the command line of etcd in %s: %s", path, problem)
+
+
+def is_printable_setting(name: str, value: str) -> bool:
+    """Whether a variable is saved and printed. etcd takes no secret from a variable, but scripts and clients around it do."""
+    if not _VARIABLE.fullmatch(name) or _LOGIN_IN_URL.search(value):
+        return False
+    return bool(_HARMLESS_NAME.fullmatch(name)) or not _SECRET_NAME.search(name)
 
 
 def _saved_files(state: Path) -> list[Path]:
@@ -128,10 +140,10 @@ def _read_processes(host: Host) -> Iterator[ManualEtcd]:
 
 def _start_of(process: Process, host: Host) -> ManualStart:
     log = host.path(f"/proc/{process.pid}/fd/2")
-    directory = process.working_directory.removesuffix(" (deleted)") or process.variables.get("PWD", "/")
+    directory = process.working_directory or process.variables.get("PWD", "/")
     return ManualStart(
         arguments=_as_typed(process.arguments, process.variables.get("PATH", "")),
-        variables={name: value for name, value in process.variables.items() if _SETTING.fullmatch(name)},
+        variables={name: value for name, value in process.variables.items() if is_printable_setting(name, value)},
         working_directory=directory,
         user="" if process.uid == os.geteuid() else _user_name(process.uid),
         output=str(log.resolve()) if log.is_file() else "",

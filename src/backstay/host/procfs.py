@@ -96,7 +96,7 @@ def _with_environment(process: Process, entry: Path) -> Process:
     process = replace(process, variables=_variables(entry))
     try:
         is_contained = os.readlink(entry / "ns/mnt") != os.readlink(entry.parent / "self/ns/mnt")
-        working_directory = os.readlink(entry / "cwd")
+        working_directory = os.readlink(entry / "cwd").removesuffix(" (deleted)")
     except OSError:
         return process
     return replace(

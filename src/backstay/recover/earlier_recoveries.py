@@ -9,6 +9,7 @@ from backstay.formats.recovery_record import RecoveryRecord, record_from_json
 from backstay.history.fingerprint import Fingerprint
 from backstay.host import Host
 from backstay.host.discovery import Installation, discover
+from backstay.host.manual import ManualHost
 from backstay.recover import journal_lines
 from backstay.recover.states import State, state_of
 
@@ -81,5 +82,7 @@ def _is_of(etcd: Installation, directory: Path, endpoint: str, host: Host) -> bo
     """The data of an etcd may have moved since its recovery, and a container may have got the address of another one."""
     if etcd.data_dir is not None and etcd.data_dir.resolve() == directory:
         return True
+    if isinstance(host, ManualHost):
+        return directory in host.former
     others = (other.data_dir for other in discover(host.root).others_than(etcd))
     return endpoint in etcd.client_urls and not any(other and other.resolve() == directory for other in others)

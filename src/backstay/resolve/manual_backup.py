@@ -31,7 +31,7 @@ from backstay.resolve.breaks import name_of, warn_of
 from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.clusters import reach, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.manual_etcd import remember_start
+from backstay.resolve.manual_etcd import configuration_in_use, remember_start
 from backstay.resolve.repositories import Access, state_of
 from backstay.resolve.repository_names import configured_cluster
 from backstay.runtime.clock import SystemClock
@@ -115,7 +115,8 @@ class ManualBackup:
         self._connection = self._request.ask_password(self._connection)
         options = reach_and_report(self._connection, self._reporter, root=self._access.root).options
         if not self._request.is_dry_run:
-            remember_start(options, self._access.environment)
+            file = configuration_in_use(self._access) if self._own_cluster is not None else ""
+            remember_start(options, self._access.environment, file)
         return options
 
     @contextmanager

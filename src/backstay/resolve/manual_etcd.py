@@ -28,15 +28,27 @@ from backstay.runtime import machine
 _log = logging.getLogger(__name__)
 
 
-def remember_start(options: ConnectionOptions, environment: Mapping[str, str]) -> bool:
-    """Save the command line of the etcd at `options` if it was started by hand on this host, and return whether it was."""
+def remember_start(options: ConnectionOptions, environment: Mapping[str, str], configuration: str = "") -> bool:
+    """Save the command line of the etcd at `options` if it was started by hand on this host, and return whether it was.
+
+    `configuration` is the real path of the backstay.toml that backs it up.
+    """
+    state = machine.state_directory(environment)
     host = LocalHost(host_root(environment))
     urls = [str(endpoint) for endpoint in options.endpoints]
     for found in _running(host):
         if _listens_at(found.etcd, urls, host) and found.data_directory not in _installed(discover(host.root), host):
-            save_start(found, machine.state_directory(environment))
+            save_start(_with_configurations(found, saved_etcds(state), configuration), state)
             return True
     return False
+
+
+def configuration_in_use(access: Access) -> str:
+    """The real path of backstay.toml; empty if there is none."""
+    try:
+        return os.path.realpath(access.configuration_file())
+    except (errors.BackstayError, OSError):
+        return ""
 
 
 def host_for(
@@ -54,13 +66,14 @@ def host_for(
     """
     host = LocalHost(access.root)
     state = machine.state_directory(access.environment)
-    known = [*_running(host), *saved_etcds(state)]
+    known = _known(host, state)
     if not known:
         return host
     discovery = discover(host.root)
     installed = _installed(discovery, host)
     has_installation = _has_installation(discovery, host)
     clusters = configured_clusters(access, cluster)
+    file = configuration_in_use(access) if clusters else ""
     urls = endpoints or [url for one in clusters for url in one.endpoints]
     fitting = [one for one in known if one.data_directory not in installed and one.etcd.member_count == 1]
     if data_dir is not None:
@@ -75,7 +88,7 @@ def host_for(
         return host  # somebody's experiment must not take the place of a control plane
     elif urls:
         fitting = [one for one in fitting if _listens_at(one.etcd, urls, host)]
-    else:
+    if endpoints or not file:
         fitting = [one for one in fitting if one.etcd.process] or fitting
     if not fitting:
         return host
@@ -83,10 +96,12 @@ def host_for(
         named_cluster(
             configuration, cluster, access.configuration_file()
         )  # a mistyped name must not select the only store
-    chosen = _only_one(fitting)
+    if file and data_dir is None and not endpoints:
+        fitting = _of_configuration(fitting, file)
+    chosen = _only_one(fitting, file)
     if saves and chosen.etcd.process:
         save_start(chosen, state)
-    others = (one.data_directory for one in known if not _is_same(one, chosen))
+    others = (one.data_directory for one in known if not _is_same(one, chosen, file))
     neighbours = frozenset(filter(None, (*installed, *others)))
     former = sorted({one.data_directory for one in known} - neighbours - {chosen.data_directory})
     return ManualHost(host.root, _as_configured(chosen.etcd, clusters, host), state, neighbours, former)
@@ -122,6 +137,30 @@ def configured_clusters(access: Access, name: str = "") -> list[Cluster]:
     return [cluster for cluster in clusters if name in ("", cluster.name)]
 
 
+def _known(host: Host, state: Path) -> list[ManualEtcd]:
+    """Those that run, then those that a backstay.toml has backed up, then those that were only seen."""
+    saved = sorted(saved_etcds(state), key=lambda one: not one.configurations)
+    return [*(_with_configurations(one, saved) for one in _running(host)), *saved]
+
+
+def _with_configurations(running: ManualEtcd, saved: Iterable[ManualEtcd], new: str = "") -> ManualEtcd:
+    earlier = (file for one in saved if one.data_directory == running.data_directory for file in one.configurations)
+    return running._replace(configurations=frozenset(filter(None, (*earlier, new))))
+
+
+def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEtcd]:
+    """Leave out the stores of other projects. An address does not identify a store: they take turns on etcd's default port."""
+    if own := [one for one in fitting if file in one.configurations or not one.configurations]:
+        return own
+    other = fitting[0]
+    raise errors.INSTALLATION_UNCLEAR.error(
+        f"`{file}` has never backed up the etcd with the directory `{other.data_directory}`",
+        why=f"that etcd has the same address, but belongs to {', '.join(sorted(other.configurations))}",
+        next_step=f"if you mean it, add {fragment('--data-dir {}', other.data_directory)}. Otherwise start yours as usual, even "
+        "with an empty directory, and run the same command again",
+    )
+
+
 def _running(host: Host) -> list[ManualEtcd]:
     """Any user can start a process that names any directory. So another user's counts only with that user's own directory."""
 
@@ -147,10 +186,10 @@ def _has_installation(discovery: EtcdHost, host: Host) -> bool:
     return bool(_installed(discovery, host) or discovery.findings or discovery.server or discovery.k0s)
 
 
-def _only_one(fitting: Sequence[ManualEtcd]) -> ManualEtcd:
+def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
     """The first of `fitting`, if the others are its earlier starts."""
     chosen = fitting[0]
-    others = [one for one in fitting if not _is_same(one, chosen)]
+    others = [one for one in fitting if not _is_same(one, chosen, file)]
     if not others:
         return chosen
     choices = {one.data_directory: one.etcd.endpoint for one in (chosen, *others)}
@@ -161,8 +200,12 @@ def _only_one(fitting: Sequence[ManualEtcd]) -> ManualEtcd:
     )
 
 
-def _is_same(one: ManualEtcd, other: ManualEtcd) -> bool:
-    return one.data_directory == other.data_directory or share_an_endpoint(one.etcd.client_urls, other.etcd.client_urls)
+def _is_same(one: ManualEtcd, other: ManualEtcd, file: str) -> bool:
+    """Two directories are starts of one store only if they have one address, and `file` is their only backstay.toml."""
+    if one.data_directory == other.data_directory:
+        return True
+    is_one_project = one.configurations | other.configurations == {file}
+    return is_one_project and share_an_endpoint(one.etcd.client_urls, other.etcd.client_urls)
 
 
 def _as_configured(etcd: Installation, clusters: Iterable[Cluster], host: Host) -> Installation:

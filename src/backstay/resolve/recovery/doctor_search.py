@@ -57,7 +57,7 @@ def host_to_examine(connection: ConnectionSettings, environment: Mapping[str, st
         host = Probe("etcd's process", find, monotonic() + PROGRAM_SECONDS, NO_COMMAND).result_or_error()
     except errors.InstallationUnclear as problem:
         if configured_clusters(access) and not connection.names_etcd:
-            problem.next_step = "choose one with --endpoints URL"
+            problem.next_step = "choose one with --data-dir DIR, or one that runs with --endpoints URL"
             raise
         return LocalHost(access.root)
     return LocalHost(access.root) if isinstance(host, Unknown) or connection.discovery_srv else host

@@ -226,7 +226,8 @@ def command(
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
         for receiver in receivers:
             send_test(read_receiver(receiver), cluster or _CLUSTER, access, call.reporting)
-    needs_no_root = not call.dry_run and remember_start(reached.options, environment) and os.geteuid() != 0
+    is_manual = not call.dry_run and remember_start(reached.options, environment, os.path.realpath(file))
+    needs_no_root = is_manual and os.geteuid() != 0
     if settings.user and needs_no_root:
         call.reporting.note(
             f"{file} does not contain the password of {settings.user}. Keep it in the variable BACKSTAY_PASSWORD"
