@@ -46,7 +46,7 @@ from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.deletions import look_at_etcd
 from backstay.resolve.destinations import ConfiguredCopy
-from backstay.resolve.manual_etcd import remember_start
+from backstay.resolve.manual_etcd import configuration_in_use, remember_start
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.running_history import has_other_history
 from backstay.runtime.workers import ThreadedWorkers, outcome
@@ -288,7 +288,7 @@ class AgentRun(BaseRun):
         tools = self._wiring.tools
         progress = self._reporter.watch()
         is_named = self._options.connection.names_etcd
-        remember_start(options, self._access.environment)
+        remember_start(options, self._access.environment, configuration_in_use(self._access))
         with read_cluster(options, tools.spill, clock=tools.clock, progress=progress, is_named=is_named) as source:
             if self._options.is_test and not self._will_drill():
                 self._test_restore(source)

@@ -28,10 +28,10 @@ from backstay.runtime import machine
 _log = logging.getLogger(__name__)
 
 
-def remember_start(options: ConnectionOptions, environment: Mapping[str, str], configuration: str = "") -> bool:
+def remember_start(options: ConnectionOptions, environment: Mapping[str, str], configuration: str) -> bool:
     """Save the command line of the etcd at `options` if it was started by hand on this host, and return whether it was.
 
-    `configuration` is the real path of the backstay.toml that backs it up.
+    `configuration` is the real path of the backstay.toml that backs it up, or empty.
     """
     state = machine.state_directory(environment)
     host = LocalHost(host_root(environment))
