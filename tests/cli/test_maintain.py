@@ -54,7 +54,8 @@ class Host:
 
     def findings(self, status: int = 3) -> set[str]:
         (said,) = self.run("status", status=status)
-        return {found["code"] for found in said["findings"]} - {"copies-missing"}  # it has only one place
+        expected = {"copies-missing", "keys-on-host"}  # it has only one place, and its recovery kit stays
+        return {found["code"] for found in said["findings"]} - expected
 
     def subjects(self) -> list[str]:
         found = [alert["text"].partition("\n")[0] for alert in self.alerts if "Still on" not in alert["text"]]
