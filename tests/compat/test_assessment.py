@@ -428,6 +428,6 @@ def test_a_pod_misses_only_a_file_that_it_could_see(
     host.plane.kubelet.pause()
     host.plane.write_manifest("haproxy", ["haproxy"], mounts={"/haproxy.cfg": path})
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
-    assert host.run("run", "--now", "-o", "json") == status, host.out
+    assert host.run("run", "--now") == status, host.out
     assert path in host.out + host.err
     assert bool(host.warnings()) == bool(status)

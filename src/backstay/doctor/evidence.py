@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from backstay.doctor import recovery
 from backstay.doctor.facts import Facts
+from backstay.doctor.subjects.network import lossy_links
 from backstay.doctor.subjects.stalls import finding_of
 from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.episodes import Course, clock_text
@@ -29,6 +30,7 @@ class Traces:
     member: str
     fatal: Complaint | None = None
     complaint: Complaint | None = None
+    losses: tuple[str, ...] = ()
     changed: tuple[str, ...] = ()
     """The names of the files that have changed since its process began."""
 
@@ -54,6 +56,7 @@ def traces_of(facts: Facts) -> Traces:
         member=(facts.installation.name if facts.installation is not None else "") or "this host",
         fatal=newest_fatal(lines),
         complaint=commonest_complaint(lines) if facts.etcd_processes else None,
+        losses=tuple(finding.sentence for finding in lossy_links(facts)),
         changed=tuple(path.name for path in facts.newer_files),
     )
 
@@ -66,7 +69,9 @@ def evidence_beside(answer: str, members: Sequence[Vitals], traces: Sequence[Tra
         *(Traces(member=one.name, fatal=one.log.fatal, complaint=one.log.complaint) for one in members if one.log),
     ]
     changes = "; ".join(f"{', '.join(one.changed)} on {one.member}" for one in traces if one.changed)
-    seen = symptoms_text(symptoms)
+    losses = max((one.losses for one in traces), key=len, default=())  # both ends of a link report it
+    unsaid = [loss for loss in losses if loss not in answer]
+    seen = "; ".join(filter(None, (*unsaid, symptoms_text(symptoms))))
     return Background(seen=seen, log=_telling_line(logs, answer + seen), changed=changes)
 
 

@@ -166,3 +166,7 @@ def test_the_timeout_of_one_host_does_not_displace_the_cause_of_the_others() -> 
 def test_a_lossy_link_is_not_called_a_firewall() -> None:
     rows = [row("cp1", "member-unreachable", state=SERVES), row("cp2", "slow-network", Severity.WARNING, state=SERVES)]
     assert conclude(rows, Command("--hosts cp1,cp2"), None).cause == "slow-network"
+
+
+def test_lost_packets_are_shown_beside_any_cause() -> None:
+    assert "to cp3: 11 of 30 attempts" in screen(replace(TRIGGERS["disk-full"](), lost_connections={"cp3": 11}))

@@ -157,12 +157,7 @@ def connections(facts: Facts) -> Iterator[Finding]:
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None:
         return
-    losses = {} if isinstance(facts.lost_connections, Unknown) else facts.lost_connections
-    for name, lost in losses.items():
-        if lost > 1:
-            yield PACKET_LOSS.at(
-                f"the link from {etcd.name} to {name}", f"{lost} of {LOSS_ATTEMPTS} attempts to connect were lost"
-            )
+    yield from lossy_links(facts)
     blocked = next((message_of(line) for line in reversed(facts.lines[-_NEWEST:]) if _BLOCKED.search(line)), "")
     for health in facts.live.cut_off if facts.live is not None else ():
         why = "it has no leader, but other members have one"
@@ -206,6 +201,16 @@ def exposure(facts: Facts) -> Iterator[Finding]:
     connected = {connection.pid for connection in facts.connections}
     if others := {process.name for process in facts.processes if process.pid in connected} - _EXPECTED_CLIENTS:
         yield OTHER_CLIENTS.at(f"port {port}", f"connected programs: {', '.join(sorted(others))}")
+
+
+def lossy_links(facts: Facts) -> Iterator[Finding]:
+    """The links from this host on which more than one attempt to connect was lost."""
+    if facts.installation is None or isinstance(facts.lost_connections, Unknown):
+        return
+    for name, lost in facts.lost_connections.items():
+        if lost > 1:
+            link = f"the link from {facts.installation.name} to {name}"
+            yield PACKET_LOSS.at(link, f"{lost} of {LOSS_ATTEMPTS} attempts to connect lost a packet")
 
 
 def is_port_taken(facts: Facts) -> bool:

@@ -182,6 +182,13 @@ def _own_warnings(outcome: CopyOutcome) -> list[Finding]:
     return [one for one in found if isinstance(one, Finding) and one.severity > Severity.NOTE]
 
 
+def _unmounted_files(outcome: CopyOutcome) -> list[Finding]:
+    """These notes are printed too, because only a pod can see what it lacks."""
+    from backstay.backups.companions.collect import COMPANION_NOT_MOUNTED
+
+    return [one for one in dict.fromkeys(outcome.findings) if one.code == COMPANION_NOT_MOUNTED.code]
+
+
 def _needs_attention(outcome: CopyOutcome) -> bool:
     own = outcome.maintenance
     return (
@@ -247,7 +254,7 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
                     f"    no longer marked, because the retention rules keep them now: {outcome.check.recalled}"
                 )
         lines += _own_lines(outcome.maintenance)
-        lines += [f"    {found}" for found in _own_warnings(outcome)]
+        lines += [f"    {found}" for found in (*_own_warnings(outcome), *_unmounted_files(outcome))]
         if outcome.check_failure is not None:
             lines.append(f"    saved, but not verified, and no old one marked: {outcome.check_failure}")
     lines += _event_lines(report.outcomes, report.started)
