@@ -85,6 +85,7 @@ ORDINARY = {
     "reboot of an old pod": logged(*lives(2), restarts=12, booted=TIME - 320),
     "new certificates": logged(*lives(6, SIGNAL), restarts=12, changed=TIME - 320),
     "another member restarts": logged((90, ELECTED), (60, "peer became active")),
+    "members without metrics restart": gained({"elections": 2, "disconnects": {"2": 1, "3": 1}}),
     "far apart on purpose": with_reading(SLOW_READS, heartbeat=0.5, has_distant_peer=True),
 }
 

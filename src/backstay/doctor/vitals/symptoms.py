@@ -283,10 +283,11 @@ def _elections(members: Sequence[Vitals], settled: float) -> Symptom | None:
     count = returns = 0
     for member in members:
         logged = Counter(event.kind for event in member.events(*EventKind) if event.time > settled)
-        periods = (period for period in member.last_hour if period.start + SETTLING_SECONDS >= settled)
+        periods = [period for period in member.last_hour if period.start + SETTLING_SECONDS >= settled]
         seen = max(logged[EventKind.ELECTION], sum(period.gain.elections for period in periods))
         count = max(count, seen - max(moves, logged[EventKind.LEADER_MOVE]))
-        returns = max(returns, logged[EventKind.PEER_CONNECTED])
+        disconnects = sum(sum(period.gain.disconnects.values()) for period in periods)
+        returns = max(returns, logged[EventKind.PEER_CONNECTED], disconnects)
     if (
         count < REPEATS and count <= returns
     ):  # without its metrics, only a new connection shows that a member has restarted
