@@ -48,7 +48,7 @@ class EtcdWatch:
     clock: Clock
 
     def keep(self, *, at_once: bool, is_outage_told: bool) -> None:
-        """Look if it is time. `is_outage_told`: a failed backup has already said that etcd does not answer."""
+        """Look if it is time. `is_outage_told`: a failed backup has already said that etcd cannot be read."""
         last = read_etcd_health(self.state, self.cluster.name)
         told = last.problems if last is not None else ()
         interval = INTERVAL_IN_TROUBLE if last is not None and (told or last.has_outage) else INTERVAL
@@ -67,6 +67,7 @@ class EtcdWatch:
     def _look(self, told: tuple[Problem, ...], is_outage_told: bool) -> Trouble | None:
         # Most runs have nothing to do, and doctor is slow to import.
         from backstay.doctor.probes.watch import gather_for_watch
+        from backstay.doctor.subjects.process import CREDENTIALS_REFUSED
         from backstay.doctor.subjects.quorum import MEMBER_UNREACHABLE
         from backstay.doctor.vitals.history import read_history
         from backstay.doctor.watch import judge
@@ -81,7 +82,8 @@ class EtcdWatch:
         except errors.BackstayError:
             if not self._take_hourly_turn(paths.unsaved_etcd_history):
                 return None
-        left_out = {MEMBER_UNREACHABLE.code} - {problem.code for problem in told} if is_outage_told else set()
+        of_outage = {MEMBER_UNREACHABLE.code, CREDENTIALS_REFUSED.code}
+        left_out = of_outage - {problem.code for problem in told} if is_outage_told else set()
         due = (problem for problem in _problems_of(outcome.findings) if problem.code not in left_out)
         trouble = Trouble.of((*due, *(problem for problem in told if problem.code in outcome.undecided)))
         seen = _problems_of((*outcome.findings, *outcome.pending))
