@@ -41,6 +41,9 @@ class Units:
     def state(self, unit: str) -> UnitState:
         return self._state if unit == "kubelet.service" else UnitState.ABSENT
 
+    def restarts(self, unit: str) -> int:
+        return 0
+
     def stop(self, unit: str) -> None:
         raise AssertionError
 
