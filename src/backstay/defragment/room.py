@@ -45,7 +45,9 @@ def _directory_of_listener(endpoint: Endpoint) -> Path | None:
             if row.state == procfs.LISTEN and row.local_port == endpoint.port and row.local_address in named
         ]
         owner = procfs.socket_owners(_PROC).get(listeners[0].inode) if listeners else None
-        for link, name in procfs.descriptors(_PROC, owner) if owner else ():
+        if owner is None:
+            return None
+        for link, name in procfs.descriptors(_PROC, owner):
             if name.endswith(_DATABASE) and Path(name).samefile(link):  # a container has other names
                 return Path(name).parent
     except OSError:

@@ -164,7 +164,8 @@ class StateSearch:
 
     def _key_needed(self, scope: Scope, unfinished: Accident | None) -> errors.BackstayError:
         if unfinished is not None:
-            purpose, at = f"find the beginning of the accident in which {unfinished}", self.state_before(unfinished).at
+            purpose = f"find the beginning of the accident in which {unfinished}"
+            at = self.state_before(unfinished).at
         else:
             purpose = "search older backups for the last loss of these objects"
             at = self._newest_readable().at if self._open(self._newest_regular, scope).has_scope() else ""

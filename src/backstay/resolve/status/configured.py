@@ -152,7 +152,8 @@ def _receivers(access: Access) -> Iterator[Receiver]:
     if access.configuration is None:
         return
     variable = access.for_recovery(access.root).environment.get(VARIABLE)
-    for address in (variable,) if variable else access.configuration.receivers:
+    addresses = (variable,) if variable else access.configuration.receivers
+    for address in addresses:
         with contextlib.suppress(ValueError):  # an invalid address tells nobody
             yield read_receiver(address)
 
