@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import io
 import subprocess
 import sys
-import tarfile
 import tempfile
 from pathlib import Path
 
 from bench.stores import cache_directory
-from tools.tar_files import extract_all
-
-ROOT = Path(__file__).resolve().parents[1]
+from tools.commits import ROOT, export_commit
 
 
 def name_of(commit: str) -> str:
@@ -32,9 +28,8 @@ def install(commit: str) -> Path:
     name = subprocess.check_output(["git", "-C", ROOT, "rev-parse", f"{commit}^{{commit}}"], text=True).strip()
     target = cache_directory() / f"program-{name}"
     if not target.exists():
-        packed = subprocess.check_output(["git", "-C", ROOT, "archive", name])
-        with tempfile.TemporaryDirectory() as source, tarfile.open(fileobj=io.BytesIO(packed)) as archive:
-            extract_all(archive, Path(source))
+        with tempfile.TemporaryDirectory() as source:
+            export_commit(name, Path(source))
             pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps"]
             subprocess.run([*pip, "--target", str(target), source], check=True)
     return target

@@ -118,12 +118,6 @@ def test_a_deleted_namespace_comes_back_and_its_pods_run(host: Host, scenario: S
 FAILING, WORKING = "Backups of etcd fail", "Backups of etcd work again"
 
 
-def mail_alerts(host: Host) -> None:
-    """Send the alerts to a `sendmail` that collects them in a directory which the unit may write."""
-    host.guest.write("/usr/sbin/sendmail", "#!/bin/sh\ncat >>/var/lib/backstay/mails\n")
-    host.check("""chmod +x /usr/sbin/sendmail; sed -i '1i alert = "root@example.org"' backstay.toml""")
-
-
 def start_unit(host: Host, later: str = "1 day") -> list[str]:
     """Run the unit when a backup is due. Returns the subjects of its alerts, except the daily one about the missing drill."""
     host.check(f"date -s '+{later}'; : >/var/lib/backstay/mails")
@@ -140,7 +134,7 @@ def test_the_timer_alerts_about_a_filling_disk_and_about_its_end(host: Host) -> 
     host.check(f"cp -a old/. /var/lib/etcd; mv etcd.yaml {ETCD_MANIFEST}")
     host.until_ready()
     set_up(host)
-    mail_alerts(host)
+    host.mail_alerts()
     host.type(README, "sudo backstay deploy systemd --start")
 
     def mails_after(command: str, subject: str) -> str:
@@ -167,7 +161,7 @@ def test_a_dead_share_and_a_killed_run_alert(boot: Boot) -> None:
         "--schedule 02:00 --endpoints http://127.0.0.1:2379",
     )
     host.check("sed -i '/^maintain/d' backstay.toml")
-    mail_alerts(host)
+    host.mail_alerts()
     host.type(README, "sudo backstay deploy systemd --start")
     host.check("systemctl stop backstay-etcd.timer")
     assert "no drill has restored a backup yet" in host.check("cat /var/lib/backstay/mails")

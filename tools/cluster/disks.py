@@ -92,10 +92,13 @@ class Disks:
         return self._cache.get("root", make)
 
     def _packages(self) -> Path:
+        released = self._cache.get("released-package", packages.write_released_package, packages.RELEASED)
+
         def make(place: Path) -> None:
             with tempfile.TemporaryDirectory(dir=place) as scratch:
                 (files := Path(scratch) / "medium").mkdir()
                 packages.write_packages(files, Path(scratch))
+                shutil.copytree(released, files / "released")
                 _make_disk(place / "disk.raw", files, "512M", "-L", "packages")
 
         return self._cache.get("packages", make, self._sources) / "disk.raw"
@@ -142,7 +145,7 @@ class Disks:
             for guest in guests:
                 guest.disks.append(Path(shutil.copy(medium, guest.place / "medium")))
                 guest.power_on(WITHOUT_KUBELET)
-                guest.check("mount -L packages /media; cp -r /media/{*.deb,*.tar,chart} .; umount /media")
+                guest.check("mount -L packages /media; cp -r /media/{*.deb,*.tar,chart,released} .; umount /media")
                 guest.check("dpkg --install backstay_*.deb")
                 guest.shut_down()
                 guest.disks.pop().unlink()

@@ -121,6 +121,14 @@ class Guest:
         self.check("guest-halt")
         self.power_off()
 
+    def reboot(self) -> None:
+        """Let systemd stop everything, as `reboot` does, and start to boot again."""
+        assert self._process is not None, "the guest is off"
+        self.start("systemctl poweroff")
+        self._process.wait(PATIENCE_SECONDS)
+        self.power_off()
+        self.power_on()
+
     def start(self, script: str) -> Future[Result]:
         """Begin `script` in root's bash, in /root."""
         self._booted.result(PATIENCE_SECONDS)

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import shutil
+import sys
+import tempfile
 from pathlib import Path
 
 import backstay
 from tools.chart import CHART
+from tools.commits import export_commit
 from tools.image.facts import image_facts, image_name
 from tools.image.layout import tree_as_tar, write_layout
-from tools.image.root import OWN_MACHINE, ROOT
+from tools.image.root import OWN_MACHINE, ROOT, run
 from tools.image.wheel import build_wheel, epoch
 from tools.peers.sources import download_debian
 from tools.release.files import make_files
@@ -17,6 +20,14 @@ from tools.release.packages import make_tree, write_deb
 
 SOURCES = tuple(ROOT / name for name in ("src", "deploy", "requirements/base.lock", "tools/image", "tools/release"))
 """The packages are built again when a file in one of these changes."""
+RELEASED = "888cf94b"
+"""The commit of 0.7.0, from which a test upgrades."""
+_BUILD_RELEASED = """\
+import sys
+from pathlib import Path
+from tools.cluster.packages import write_packages
+write_packages(Path(sys.argv[1]), Path(sys.argv[2]))
+"""
 _SSH = ["openssh-server", "openssh-client", "libwrap0", "libnsl2", "libtirpc3"]
 _FOR_COMPOSE = (
     "attr", "certifi", "chardet", "charset-normalizer", "distro", "distutils", "docker", "dockerpty", "docopt", "dotenv", "idna",
@@ -37,3 +48,16 @@ def write_packages(target: Path, scratch: Path) -> None:
     (scratch / "ssh").mkdir()
     for archive in download_debian([*_SSH, *COMPOSE], scratch / "ssh"):
         shutil.copy(archive, target)
+
+
+def write_released_package(target: Path) -> None:
+    """Into the directory `target`: the .deb of `RELEASED`, built by the tools of that commit."""
+    with tempfile.TemporaryDirectory(dir=target) as scratch:
+        source = Path(scratch, "source")
+        built = Path(scratch, "built")
+        built.mkdir()
+        export_commit(RELEASED, source)
+        in_source = ["env", "-C", str(source), f"PYTHONPATH={source / 'src'}"]
+        run([*in_source, sys.executable, "-c", _BUILD_RELEASED, str(built), scratch])
+        (package,) = built.glob("backstay_*.deb")
+        shutil.move(package, target)

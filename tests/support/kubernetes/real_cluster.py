@@ -105,6 +105,11 @@ class Host:
         self.check(f"mv backstay-image.tar {archive}")
         self.type("docs/guide/install.md", f"sudo ctr -n k8s.io images import {archive}")
 
+    def mail_alerts(self, configuration: str = "backstay.toml") -> None:
+        """Send the alerts to a `sendmail` that collects them in a directory which the unit may write."""
+        self.guest.write("/usr/sbin/sendmail", "#!/bin/sh\ncat >>/var/lib/backstay/mails\n")
+        self.check(f"""chmod +x /usr/sbin/sendmail; sed -i '1i alert = "root@example.org"' {configuration}""")
+
     def save(self, path: str = "/backup/etcd.db") -> str:
         """Save a snapshot."""
         self.check(f"mkdir -p /backup; sudo backstay snapshot save {path}")

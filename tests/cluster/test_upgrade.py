@@ -1,0 +1,89 @@
+"""A real kubeadm node that 0.7.0 has set up: the upgrade, a reboot, and a deletion that only the timer sees."""
+
+from __future__ import annotations
+
+import re
+
+import backstay
+from tests.support.kubernetes.real_cluster import Host, Scenario
+
+README = "README.md"
+CONFIGURATION = "/etc/backstay/backstay.toml"
+MAILS = "/var/lib/backstay/mails"
+RUNS_OF_THIS_BOOT = "journalctl -b -u backstay-etcd -o cat | grep -c '^Finished'"
+
+
+def test_an_upgraded_host_is_quiet_after_a_reboot_and_its_timer_saves_a_deleted_namespace(
+    host: Host, scenario: Scenario
+) -> None:
+    host.open_shop()
+    set_up_with_last_release(host)
+    old_backups = list_backups(host)
+    old_timer = host.check("systemctl cat backstay-etcd.timer")
+
+    upgrade(host)
+    assert backstay.__version__ in host.check("backstay version")
+    assert host.check("systemctl cat backstay-etcd.timer") != old_timer
+    assert old_backups < list_backups(host)
+
+    host.guest.reboot()
+    host.until_ready()
+    assert_quiet(host)
+    wait_for_timer(host)
+    assert_quiet(host)
+
+    host.check("kubectl create configmap late -n production --from-literal=since=backup")
+    with scenario.outage(host):
+        host.check("kubectl delete namespace production --timeout 10m")
+        wait_for_timer(host)
+        compact_history(host)
+        scenario.begin_repair()
+        status = host.type(README, "sudo backstay status").out
+        assert "DELETED: namespace production" in status
+        (command,) = re.findall(r"Bring it back: +(.*)", status)
+        host.check(f"{command} --yes")
+    host.until_rolled_out()
+    assert {key for key in scenario.lost if "/endpointslices/" not in key} == set(), "slices get new names"
+    assert host.check("kubectl get configmap late -n production -o jsonpath='{.data.since}'") == "backup"
+    assert "DELETED" not in host.type(README, "sudo backstay status").out
+    assert_quiet(host)
+
+
+def set_up_with_last_release(host: Host) -> None:
+    """README's set-up, whose secret keys then leave the host. The next backup is half a day away."""
+    host.check("dpkg --purge backstay; dpkg --install released/backstay_0.7.0_amd64.deb; mkdir -p /mnt/nas")
+    options = f"--schedule $(date -d '12 hours' +%H:%M) --keep-daily 7 {CONFIGURATION}"
+    host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", options)
+    host.mail_alerts(CONFIGURATION)
+    host.type(README, "sudo backstay deploy systemd --start")
+    host.check("rm /etc/backstay/operator.key")
+
+
+def upgrade(host: Host) -> None:
+    """The steps of the upgrade guide. Only later alerts count."""
+    host.check(f": >{MAILS}")
+    host.type("docs/guide/install.md", f"sudo apt install ./backstay_{backstay.__version__}_amd64.deb", "--yes")
+    host.type("docs/guide/upgrade.md", "sudo backstay run --test")
+    host.type(README, "sudo backstay deploy systemd --start")
+
+
+def list_backups(host: Host) -> set[str]:
+    return {backup["id"] for backup in host.backstay("list near")}
+
+
+def wait_for_timer(host: Host) -> None:
+    """Wait for a whole run that the timer starts from now on."""
+    host.until("! systemctl list-jobs | grep backstay-etcd")
+    runs = int(host.run(RUNS_OF_THIS_BOOT).out)
+    host.until(f"test $({RUNS_OF_THIS_BOOT}) -gt {runs}")
+
+
+def compact_history(host: Host) -> None:
+    """Do what the API server does within ten minutes."""
+    host.check("ectl compact --physical $(ectl get x -w fields | awk '/Revision/{print $3}')")
+
+
+def assert_quiet(host: Host) -> None:
+    for command in ("sudo backstay doctor", "sudo backstay status"):
+        assert "crash" not in host.type(README, command).text.lower()
+    assert host.check(f"cat {MAILS}") == ""
