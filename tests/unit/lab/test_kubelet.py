@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import stat
 import sys
 import time
@@ -105,6 +106,23 @@ def test_the_kubelet_restarts_exited_pods_and_stops_removed_pods(host: Host) -> 
     first.kill()
     host.wait_for(lambda: host.kubelet.process("etcd") not in (None, first))
     (host.root / MANIFESTS / "etcd.yaml").unlink()
+    host.wait_for(lambda: host.kubelet.process("etcd") is None)
+
+
+def test_a_removed_pod_runs_until_its_process_has_ended(host: Host) -> None:
+    host.write("etcd.yaml")
+    host.wait_for(lambda: host.kubelet.process("etcd") is not None)
+    process = host.kubelet.process("etcd")
+    status = Path(f"/proc/{process.pid}/status")
+    process.send_signal(signal.SIGSTOP)
+    host.wait_for(lambda: "(stopped)" in status.read_text())
+
+    (host.root / MANIFESTS / "etcd.yaml").unlink()
+    pending_sigterm = f"ShdPnd:\t{1 << (signal.SIGTERM - 1):016x}"
+    host.wait_for(lambda: pending_sigterm in status.read_text())
+    assert host.kubelet.process("etcd") is process
+
+    process.send_signal(signal.SIGCONT)
     host.wait_for(lambda: host.kubelet.process("etcd") is None)
 
 

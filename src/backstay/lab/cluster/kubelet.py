@@ -298,7 +298,7 @@ class Kubelet:
             self._write_containers()
 
     def _end(self, name: str, *, kill: bool = False) -> None:
-        running = self._running.pop(name)
+        running = self._running[name]
         self._orphans.discard(name)
         process, container = running.process, running.container
         if process is not None:
@@ -312,6 +312,7 @@ class Kubelet:
                 process.kill()
             process.wait()
             container.status = process.returncode
+        del self._running[name]  # only now: a server still answers while it shuts down
         container.state, container.ended = EXITED, container.ended or time.time()
         self._failures.pop(name, None)
         self._past.append(container)
