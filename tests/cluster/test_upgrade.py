@@ -84,6 +84,8 @@ def compact_history(host: Host) -> None:
 
 
 def assert_quiet(host: Host) -> None:
-    for command in ("sudo backstay doctor", "sudo backstay status"):
-        assert "crash" not in host.type(README, command).text.lower()
+    """Both commands end with 0. The guest reaches no time server, so the warning about its clock would be right."""
+    diagnosis = host.type(README, "sudo backstay doctor", "--skip clock")
+    status = host.type(README, "sudo backstay status")
+    assert not re.search("crash|restart", diagnosis.text + status.text, re.IGNORECASE)
     assert host.check(f"cat {MAILS}") == ""
