@@ -13,6 +13,7 @@ from typing import Any
 import click
 
 from backstay import errors
+from backstay.cli.output.tables import printable
 from backstay.crypto.pasted_keys import AGE_IDENTITY, SIGNING_KEY
 from backstay.resolve.identities import read_identity
 from backstay.resolve.key_files import STANDARD_INPUT, HeldKey, expand_home, replace_standard_input
@@ -48,7 +49,7 @@ def with_typed_key(problem: errors.BackstayError, options: Mapping[str, Any]) ->
     is_mistyped = isinstance(problem, errors.IdentityInvalid) and bool(given) and isinstance(given[-1], HeldKey)
     if not is_mistyped and not isinstance(problem, errors.KeyUnavailable | errors.DecryptionFailed):
         return None
-    click.echo(problem.what, err=True)
+    click.echo(printable(problem.what), err=True)
     if (key := _ask_for_key()) is None:
         return None
     return {**options, "identity": (*(given[:-1] if is_mistyped else given), key)}
