@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import gzip
 import io
+import json
 import lzma
 import tarfile
 import zipfile
@@ -19,7 +21,9 @@ from backstay.crypto import object_encryption, signatures
 from backstay.errors import BackstayError
 from backstay.formats import cbor
 from backstay.formats.mvcc import KeyValue
+from backstay.kube import helm
 from backstay.kube.decode import ObjectDecoder, text_json
+from backstay.kube.encryption.talos import as_encryption_configuration
 from backstay.kube.keys import Layout
 from backstay.kube.release import Release
 from backstay.repository.compression import pack, unpack
@@ -136,3 +140,30 @@ def test_a_sweep_deletes_up_to_the_document_limit_and_the_next_sweep_the_rest(
     assert len(removed) > 1
     assert max(removed) <= 4
     assert repo.assert_all_restore() == 1
+
+
+def helm_record(release: str) -> dict[str, object]:
+    packed = base64.b64encode(gzip.compress(release.encode()))
+    return {"kind": "ConfigMap", "data": {"release": packed.decode()}}
+
+
+ENDLESS_YAML = {
+    "nested": "a: " + "[" * 5000 + "]" * 5000,
+    "containing-itself": "a: &a [*a]",
+    "multiplied": "a0: &a0 x\n" + "".join(f"a{n + 1}: &a{n + 1} [*a{n}, *a{n}]\n" for n in range(40)),
+}
+
+
+@pytest.mark.parametrize("kind", ENDLESS_YAML)
+def test_yaml_of_helm_and_talos_expands_only_so_far(kind: str) -> None:
+    sound = "cluster: {aescbcEncryptionSecret: a2V5}\n---\n"
+    endless = sound + ENDLESS_YAML[kind]
+    assert helm.manifests_of(helm_record(json.dumps({"manifest": sound})))
+    is_refused = helm.manifests_of(helm_record(json.dumps({"manifest": endless}))) is None
+    assert is_refused
+    assert as_encryption_configuration(sound) != sound
+    assert as_encryption_configuration(endless) == endless
+
+
+def test_a_record_of_helm_is_only_so_deep() -> None:
+    assert helm.manifests_of(helm_record("[" * 5000)) is None

@@ -2,7 +2,7 @@
 
     heartbeat: 010     the number 8; but `12:30` and `2026-12-24` are strings
     enabled: yes       true
-    ---                the end of the first document; later documents are not read
+    ---                the end of the first document; `load_yaml` does not read later ones
 
 It also reads UTF-16 with a byte-order mark, as Windows programs save it. Pure.
 """
@@ -10,7 +10,7 @@ It also reads UTF-16 with a byte-order mark, as Windows programs save it. Pure.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:  # loaded at the first document: discovery needs this module o
     import yaml
 
 _TAG = "tag:yaml.org,2002:"
-_MOST_VALUES = 1_000_000
+MOST_VALUES = 1_000_000
 _WORDS: tuple[tuple[str, str, Sequence[str]], ...] = (
     ("bool", r"y|Y|yes|Yes|YES|on|On|ON|true|True|TRUE|n|N|no|No|NO|off|Off|OFF|false|False|FALSE", "yYnNtTfFoO"),
     ("null", r"~|null|Null|NULL|", ("~", "n", "N", "")),
@@ -54,29 +54,33 @@ def require_few_aliases(document: yaml.Node) -> None:
         if isinstance(node, yaml.ScalarNode):
             return 1
         if id(node) not in sizes:
-            sizes[id(node)] = 1  # a node may contain itself
+            sizes[id(node)] = MOST_VALUES  # if the node contains itself, it has no end
             children = (
                 node.value if isinstance(node, yaml.SequenceNode) else (part for pair in node.value for part in pair)
             )
-            sizes[id(node)] += sum(map(size, children))
+            sizes[id(node)] = 1 + sum(map(size, children))
         return sizes[id(node)]
 
-    if size(document) > _MOST_VALUES:
-        raise ValueError(f"with its aliases, the YAML has more than {_MOST_VALUES:,} values")
+    if size(document) > MOST_VALUES:
+        raise ValueError(f"with its aliases, the YAML has more than {MOST_VALUES:,} values")
 
 
 def load_yaml(content: bytes | str) -> Any:
     """The first document; None if there is none. Raises `ValueError` with the line of the fault."""
+    return next(load_documents(content), None)
+
+
+def load_documents(content: bytes | str) -> Iterator[Any]:
+    """Each document, as Helm and Talos read them. Raises like `load_yaml`."""
     import yaml
 
     text = decode_text(content) if isinstance(content, bytes) else content
     try:
         loader = _loader()(text)
-        node = loader.get_node() if loader.check_node() else None
-        if node is None:
-            return None
-        require_few_aliases(node)
-        return loader.construct_document(node)
+        while loader.check_node():
+            node = loader.get_node()
+            require_few_aliases(node)
+            yield loader.construct_document(node)
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         line = mark.line + 1 if mark is not None else 1

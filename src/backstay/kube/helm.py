@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import base64
-import json
 import zlib
 from typing import NamedTuple
 
-import yaml
-
+from backstay.errors import FormatError
+from backstay.formats.go_yaml import load_documents
+from backstay.kube.decode import text_json
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
@@ -16,7 +16,6 @@ RECORD_KINDS = ("Secret", "ConfigMap")
 RECORD_PREFIX = "sh.helm.release.v1."
 _LARGEST_BYTES = 64 << 20
 _GZIP = 16 + zlib.MAX_WBITS
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class HelmRelease(NamedTuple):
@@ -65,8 +64,8 @@ def manifests_of(record: JsonObject) -> list[JsonObject] | None:
         packed = base64.b64decode(text(record, "data", "release"))
         if text(record, "kind") == "Secret":
             packed = base64.b64decode(packed)
-        release = json.loads(zlib.decompressobj(_GZIP).decompress(packed, _LARGEST_BYTES))
-        documents = yaml.load_all(text(release, "manifest"), Loader=_LOADER)
+        release = text_json.decode(zlib.decompressobj(_GZIP).decompress(packed, _LARGEST_BYTES))
+        documents = load_documents(text(release, "manifest"))
         return [document for document in documents if isinstance(document, dict)]
-    except (ValueError, zlib.error, yaml.YAMLError):
+    except (ValueError, zlib.error, FormatError):
         return None

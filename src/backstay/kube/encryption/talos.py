@@ -6,6 +6,8 @@ from typing import Any
 
 import yaml
 
+from backstay.formats.go_yaml import load_documents
+
 _KEYS = (("secretboxEncryptionSecret", "secretbox", "key2"), ("aescbcEncryptionSecret", "aescbc", "key1"))
 """Each field of `cluster`, with the provider and the name that Talos gives its key."""
 _DOCUMENT = "KubeEtcdEncryptionConfig"
@@ -17,8 +19,8 @@ def as_encryption_configuration(text: str) -> str:
     if "EncryptionSecret" not in text and _DOCUMENT not in text:
         return text
     try:
-        documents = [one for one in yaml.safe_load_all(text) if isinstance(one, dict)]
-    except (yaml.YAMLError, ValueError):
+        documents = [one for one in load_documents(text) if isinstance(one, dict)]
+    except ValueError:
         return text
     if (resources := next(filter(None, map(_resources, documents)), None)) is None:
         return text
