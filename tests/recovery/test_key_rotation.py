@@ -138,7 +138,7 @@ def test_the_files_beside_a_plain_backup_give_their_key_but_are_not_installed(
         use_key(OLD, plane)
         backup = save(plane, folder / "etcd-backup-20200101-020000.db")
         files, recipients = collect(plane.root, ["kubeadm"], ())[0], read_recipients([str(identity.to_public())], {})
-        suffix, content = pack_companions(files, recipients, datetime.now(UTC), tmp_path)
+        suffix, content = pack_companions(files, recipients, datetime.now(UTC))
         archive = folder / companions_name(backup.name, suffix)
         archive.write_bytes(content)
         use_key(NEW, plane)
