@@ -77,8 +77,7 @@ def load_documents(content: bytes | str) -> Iterator[Any]:
     text = decode_text(content) if isinstance(content, bytes) else content
     try:
         loader = _loader()(text)
-        while loader.check_node():
-            node = loader.get_node()
+        while loader.check_node() and (node := loader.get_node()) is not None:
             require_few_aliases(node)
             yield loader.construct_document(node)
     except yaml.MarkedYAMLError as problem:
