@@ -23,6 +23,7 @@ import grpc
 
 from backstay.cli.app import run
 from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.formats.bbolt.layout import DEFAULT_PAGE_SIZE
 from backstay.formats.requests import (
     Compaction,
     DeleteRange,
@@ -202,6 +203,11 @@ def wait_for_compaction(log: Path) -> None:
     wait_until(is_finished, "the compaction after the start")
 
 
+def read_meta_pages(database: Path) -> bytes:
+    """The two pages that a checkpoint writes last. Until then, its records are not part of the database."""
+    return database.read_bytes()[: 2 * DEFAULT_PAGE_SIZE]
+
+
 @dataclass(frozen=True)
 class Expected:
     """The results of `carry_on` on an etcd that has held the data all along; and on those that never had, or have ended, leases."""
@@ -246,11 +252,11 @@ class Handover:
         server.etcdctl("snapshot", "save", str(self.snapshot))
         # These requests change no key. They cause a checkpoint that appends the records to the database.
         database = self.directory / "member/snap/db"
-        before = database.stat().st_mtime_ns
+        before = read_meta_pages(database)
         with connected(server) as client:
             self.revision = client.revision
             wait_until(
-                lambda: client.ask(DeleteRange(key=b"none")) and database.stat().st_mtime_ns != before, "a checkpoint"
+                lambda: client.ask(DeleteRange(key=b"none")) and read_meta_pages(database) != before, "a checkpoint"
             )
         server.kill()
         shutil.copytree(self.directory, self.place / "later")
