@@ -92,11 +92,17 @@ def host_of(layout: str, store: Store, tmp_path: Path, *, serves: bool = True, p
     return host
 
 
-def diagnosed(host: HostOfFiles, monkeypatch: pytest.MonkeyPatch, answers: LiveFacts | None = None) -> Diagnosis:
+def diagnosed(
+    host: HostOfFiles, monkeypatch: pytest.MonkeyPatch, answers: LiveFacts | None = None, *, readyz_seconds: float = 0
+) -> Diagnosis:
     """What doctor says. `answers` stand for members that no single process can play."""
-    monkeypatch.setattr(
-        "backstay.host.api_server_readiness.readiness", lambda port, address: 200 if answers is None else 500
-    )
+
+    def readiness(port: int, address: str, seconds: float) -> int | None:
+        if seconds < readyz_seconds:
+            return None
+        return 200 if answers is None else 500
+
+    monkeypatch.setattr("backstay.host.api_server_readiness.readiness", readiness)
     if answers is not None:
         monkeypatch.setattr(members, "ask", lambda options, clock: answers)
     discovery = discover(host.root)
@@ -129,6 +135,14 @@ def test_a_healthy_host_is_called_healthy(
     layout: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert diagnosed(host_of(layout, store, tmp_path), monkeypatch).cause == "none"
+
+
+@pytest.mark.parametrize(("seconds", "cause"), [(14, "none"), (16, "api-server-not-ready")])
+def test_a_busy_api_server_has_as_much_time_as_the_kubelet_gives_it(
+    seconds: float, cause: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host = host_of("kubeadm", store, tmp_path)
+    assert diagnosed(host, monkeypatch, readyz_seconds=seconds).cause == cause
 
 
 @pytest.mark.slow

@@ -21,6 +21,8 @@ DEFAULT_PORT = 6443
 LOOPBACK = "127.0.0.1"
 _EVERYWHERE = ("", "0.0.0.0", "::")
 ANSWER_SECONDS = 2.0
+BUSY_SECONDS = 15.0
+"""The timeout of kubeadm's readiness probe. A ready API server answers late while its controllers start, as after a reboot."""
 
 CLOSED = (401, 403)
 """The HTTP statuses with which a working API server refuses requests without credentials.
@@ -54,11 +56,11 @@ class Refusals:
         return self._seconds >= CLOSED_SECONDS
 
 
-def settled_readiness(port: int, address: str, clock: Clock) -> int | None:
+def settled_readiness(port: int, address: str, clock: Clock, seconds: float = BUSY_SECONDS) -> int | None:
     """Like `readiness`, but a 403 counts only if it lasts. A 401 does not depend on roles, so waiting would not change it."""
     status: int | None = None
     for _ in poll(clock, timeout=CLOSED_SECONDS):
-        if (status := readiness(port, address)) != HTTPStatus.FORBIDDEN:
+        if (status := readiness(port, address, seconds)) != HTTPStatus.FORBIDDEN:
             break
     return status
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
 from backstay.backups.restore import backup_files
-from backstay.doctor.facts import Facts, History, LiveFacts, StoredFacts
+from backstay.doctor.facts import ApiServerFacts, Facts, History, LiveFacts, StoredFacts
 from backstay.doctor.probes import backups, disks, log_files, machine, members, peer_ports, store, vitals
 from backstay.doctor.probes.deadline import Probes
 from backstay.doctor.vitals.history import Sample
@@ -23,6 +23,7 @@ from backstay.formats.membership import Member
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host
+from backstay.host.api_server_readiness import ANSWER_SECONDS, BUSY_SECONDS, is_working
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import EtcdHost
 from backstay.host.images import check_images
@@ -139,7 +140,8 @@ def _of_host(
         return installed
     directories, silent = (*search.named_backups, *search.backup_directories), installed.silent_mounts
     peers = Probes(math.inf).start("the other members", lambda: members.ask_peers(installed, probes, host, clock))
-    ready = probes.start("the API server", lambda: machine.ask_api_server(installed, clock))
+    quick_answer = probes.start("the API server", lambda: machine.ask_api_server(installed, clock, ANSWER_SECONDS))
+    late_answer = probes.start("the API server", lambda: machine.ask_api_server(installed, clock, BUSY_SECONDS))
     other_etcds = probes.start("the other etcds of this host", lambda: members.decide_on_other_etcds(installed, clock))
     running: _Running = {
         "backups": probes.start(
@@ -153,6 +155,9 @@ def _of_host(
         "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
     }
     facts = replace(installed, live=_live(installed, probes, clock))
+    # An API server without etcd may hang, and that must not delay the diagnosis of etcd.
+    ready = late_answer if facts.serves else quick_answer
+    kubectl = probes.start("kubectl", lambda: why_kubectl_fails(host, clock) if is_working(_status_of(ready)) else "")
     signs = Probes(math.inf).start(  # it has deadlines of its own
         "the vital signs", lambda: vitals.take_vitals(facts, host, clock) if search.takes_vitals else ()
     )
@@ -183,18 +188,29 @@ def _of_host(
     running = {"compared": probes.start("the data of the members", lambda: members.compare_data(last, clock))}
     running["saved"] = probes.start("the data in the newest backup", lambda: members.own_sources(last))
     last = _completed(last, running | {"other_etcds": other_etcds})
-    if last.api_server is not None and isinstance(ready.result(), int):
-        why = probes.start("kubectl", lambda: why_kubectl_fails(host, clock)).result()
-        why = f"the address in {ADMIN_CONF} was tried in vain: {why.why}" if isinstance(why, Unknown) else why
-        last = replace(last, api_server=replace(last.api_server, why_kubectl_fails=why))
-    if last.api_server is not None:
-        status = ready.result()
-        last = replace(last, api_server=replace(last.api_server, ready=None if isinstance(status, Unknown) else status))
+    last = replace(last, api_server=_with_answers(last.api_server, ready, kubectl))
     last = replace(last, vitals=known(signs.result_or_error()))
     losses = Probes(PROGRAM_SECONDS).start("the links to the other members", partial(peer_ports.losses, last))
     last = replace(last, lost_connections=losses.result())
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return Probes(PROGRAM_SECONDS).start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
+
+
+def _with_answers(
+    server: ApiServerFacts | None, ready: Probe[int | None], kubectl: Probe[str]
+) -> ApiServerFacts | None:
+    """`server` with its answers at /readyz: on this host, and at the address that kubectl uses."""
+    if server is None:
+        return None
+    why = kubectl.result()
+    if isinstance(why, Unknown):
+        why = f"the address in {ADMIN_CONF} was tried in vain: {why.why}"
+    return replace(server, ready=_status_of(ready), why_kubectl_fails=why)
+
+
+def _status_of(ready: Probe[int | None]) -> int | None:
+    status = ready.result()
+    return None if isinstance(status, Unknown) else status
 
 
 def _verify_command(directories: Sequence[Path]) -> Command:

@@ -332,12 +332,12 @@ def _api_server(facts: Facts, found: EtcdHost, files: HostFiles) -> ApiServerFac
     return ApiServerFacts(path, settings, is_running, None, unit, api_server.trusts(settings, etcd) if etcd else None)
 
 
-def ask_api_server(facts: Facts, clock: Clock) -> int | None:
-    """The HTTP status of /readyz, asked without credentials; None without an answer."""
+def ask_api_server(facts: Facts, clock: Clock, seconds: float) -> int | None:
+    """The HTTP status of /readyz, asked without credentials; None without an answer within `seconds`."""
     if facts.api_server is None or not (processes := facts.processes_of(API_SERVER)):
         return None
     address = address_of({"bind-address": processes[0].flag("bind-address") or ""})
-    return settled_readiness(int(processes[0].flag("secure-port") or DEFAULT_PORT), address, clock)
+    return settled_readiness(int(processes[0].flag("secure-port") or DEFAULT_PORT), address, clock, seconds)
 
 
 def certificates_of(facts: Facts) -> tuple[CertificateFile, ...]:

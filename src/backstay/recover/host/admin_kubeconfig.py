@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from backstay.errors import BackstayError
 from backstay.host import Host
-from backstay.host.api_server_readiness import ANSWER_SECONDS, is_working
+from backstay.host.api_server_readiness import BUSY_SECONDS, is_working
 from backstay.kube.api_server.client import ApiServer
 from backstay.kube.api_server.kubeconfig import read_access
 from backstay.runtime.clock import Clock
@@ -28,7 +28,8 @@ def why_kubectl_fails(host: Host, clock: Clock, patience: float = 0.0) -> str:
         return ""
     why = ""
     with ApiServer(access, {}, pause=lambda seconds: None) as server:
-        server.seconds, server.repeats_after_timeout = 2 * ANSWER_SECONDS, False
+        server.seconds = BUSY_SECONDS
+        server.repeats_after_timeout = False
         for _ in poll(clock, timeout=patience, interval=1.0):
             try:
                 if is_working(status := server.call("GET", "/readyz").status):
