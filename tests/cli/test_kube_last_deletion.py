@@ -332,6 +332,32 @@ def test_a_helm_release_comes_back_as_it_was_before_helm_marked_it(kept_in: str,
     assert "lacks the last version" not in history.said
 
 
+@pytest.mark.parametrize(("selector", "is_missed"), [({"app": "web"}, False), ({}, True)])
+def test_the_last_version_of_endpoints_is_missed_only_if_people_write_them(
+    selector: dict[str, str], is_missed: bool, history: History
+) -> None:
+    def write(key: bytes, kind: str, **fields: Any) -> None:
+        metadata = {"name": "web", "namespace": "shop", "uid": kind}
+        whole = {"apiVersion": "v1", "kind": kind, "metadata": metadata, **fields}
+        history.cluster.put(key, json.dumps(whole).encode())
+
+    service = b"/registry/services/specs/shop/web"
+    endpoints = b"/registry/services/endpoints/shop/web"
+    write(service, "Service", spec={"selector": selector})
+    write(endpoints, "Endpoints", subsets=[{"addresses": [{"ip": "192.0.2.1"}]}])
+    history.days_pass(1)
+    history.put("shop", deletionTimestamp="2026-12-24T18:30:00Z")
+    write(endpoints, "Endpoints")
+    history.cluster.delete(service)
+    history.cluster.delete(endpoints)
+    history.delete("shop/a", "shop/b", "shop")
+    history.back_up(compacts=False)
+    history.start()
+
+    assert "web" in history.lost("-n", "shop")
+    assert ("lacks the last version of endpoints" in history.said) is is_missed
+
+
 def test_a_quiet_namespace_is_searched_without_opening_each_backup(history: History) -> None:
     history.days_pass(20)
     history.start()

@@ -98,9 +98,10 @@ class Accident:
         if not written:
             return []
         before = self.state_before
+        authored = [loss for loss in written if loss.losses.was_authored(loss.object, before)]
         return [
             loss
-            for loss in written
+            for loss in authored
             if (old := before.read(loss.object.key)) is None or loss.losses.differs(loss.object, old.json)
         ]
 

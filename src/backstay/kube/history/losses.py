@@ -8,7 +8,7 @@ The scope says for which objects an edit is a loss too.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import lru_cache
 from typing import NamedTuple
@@ -178,6 +178,11 @@ class Losses:
     def is_authored(self, obj: KubernetesObject) -> bool:
         """Whether the object can be read, and people decide its content."""
         return obj.json is not None and is_authored(obj.identity, obj.json, self._context)
+
+    def was_authored(self, obj: KubernetesObject, state: Objects) -> bool:
+        """Like `is_authored`, in an earlier `state`. Only a state with their Service shows who writes Endpoints."""
+        context = replace(self._context, has_selector=selects_pods(state))
+        return is_authored(obj.identity, obj.json, context)
 
     def differs(self, obj: KubernetesObject, other: JsonObject | None) -> bool:
         """Whether `other` is a version of `obj` with other content."""
