@@ -23,6 +23,7 @@ from backstay.runtime import native
 from backstay.testing import Etcd
 from tests.support.harness import peers
 from tests.support.harness.peers import NOT_FOUND, Peer
+from tests.support.harness.sandbox import REAL_HOME
 from tests.support.hosts.containers import container_command
 from tests.support.hosts.kubelet import PKI, ControlPlane
 from tests.support.samples import golden
@@ -33,7 +34,6 @@ from tools.image.archive import add_starters
 from tools.image.facts import image_name
 from tools.image.layout import unpack_layout
 from tools.peers.sources import Unavailable, download_debian
-from tools.setup_environment import native_cache
 
 CONFIGURATION = f"""
 [repositories.near]
@@ -61,7 +61,7 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict[str, Any
     except Unavailable as problem:
         pytest.skip(f"{NOT_FOUND}{problem}")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("BACKSTAY_NATIVE_CACHE", str(native_cache()))  # what `make environment` has compiled
+        patch.setenv("HOME", REAL_HOME["HOME"])  # for cargo, and for what `make environment` has compiled
         assert build_image(["--output", str(place / "layout")]) == 0
     (named,) = json.loads((place / "layout/index.json").read_text("utf-8"))["manifests"]
     assert named["annotations"]["io.containerd.image.name"] == image_name(), (

@@ -22,6 +22,8 @@ from tests.support.harness.sandbox import NO_SANDBOX
 from tools.peers.sources import Unavailable, download_debian, unpack_debian
 from tools.setup_environment import native_cache
 
+_CACHE = native_cache().parent / "hosts"
+"""It is found at the import, because each test has another home directory."""
 _ENVIRONMENT = {
     "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
     "HOME": "/srv",
@@ -50,7 +52,7 @@ def copied_host(release: str, place: Path) -> BareHost:
     """A new copy of a bare Debian in `place`. Skips the test where none can be made."""
     if os.geteuid() != 0:
         pytest.skip(f"{NOT_FOUND}debootstrap and chroot need root")
-    kept = native_cache().parent / "hosts" / release
+    kept = _CACHE / release
     if not kept.exists():
         try:
             _bootstrap(release, kept)
