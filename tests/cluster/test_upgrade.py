@@ -5,18 +5,21 @@ from __future__ import annotations
 import re
 
 import backstay
-from tests.support.kubernetes.real_cluster import Host, Scenario
+from tests.support.kubernetes.real_cluster import Boot, Host, Scenario
 
 README = "README.md"
 CONFIGURATION = "/etc/backstay/backstay.toml"
 MAILS = "/var/lib/backstay/mails"
-RUNS_OF_THIS_BOOT = "journalctl -b -u backstay-etcd -o cat | grep -c '^Finished'"
+RUNS_OF_THIS_BOOT = "journalctl -b -u backstay-etcd -o cat | grep -cE '^(Finished|Failed to start)'"
 
 
 def test_an_upgraded_host_is_quiet_after_a_reboot_and_its_timer_saves_a_deleted_namespace(
-    host: Host, scenario: Scenario
+    boot: Boot, scenario: Scenario
 ) -> None:
+    (host,) = boot("control-plane", is_busy=True)
+    host.until_ready()
     host.open_shop()
+    create_other_objects(host)
     set_up_with_last_release(host)
     old_backups = list_backups(host)
     old_timer = host.check("systemctl cat backstay-etcd.timer")
@@ -49,10 +52,16 @@ def test_an_upgraded_host_is_quiet_after_a_reboot_and_its_timer_saves_a_deleted_
     assert_quiet(host)
 
 
+def create_other_objects(host: Host) -> None:
+    """If the shop were most of the cluster, its deletion would cause the warning about a mass deletion instead."""
+    for number in range(10):
+        host.create(f"other-{number}")
+
+
 def set_up_with_last_release(host: Host) -> None:
     """README's set-up, whose secret keys then leave the host. The next backup is half a day away."""
     host.check("dpkg --purge backstay; dpkg --install released/backstay_0.7.0_amd64.deb; mkdir -p /mnt/nas")
-    options = f"--schedule $(date -d '12 hours' +%H:%M) --keep-daily 7 {CONFIGURATION}"
+    options = f"--schedule $(date -d '12 hours' +%H:00) --keep-daily 7 {CONFIGURATION}"
     host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", options)
     host.mail_alerts(CONFIGURATION)
     host.type(README, "sudo backstay deploy systemd --start")
@@ -76,6 +85,7 @@ def wait_for_timer(host: Host) -> None:
     host.until("! systemctl list-jobs | grep backstay-etcd")
     runs = int(host.run(RUNS_OF_THIS_BOOT).out)
     host.until(f"test $({RUNS_OF_THIS_BOOT}) -gt {runs}")
+    assert host.check("systemctl show --value -p Result backstay-etcd").strip() == "success"
 
 
 def compact_history(host: Host) -> None:
