@@ -30,7 +30,8 @@ from backstay.lab.state.attempt import now
 from backstay.lab.state.directories import labs_directory
 from backstay.telemetry import SilentProgress
 
-DISK_MEBIBYTES = 1200
+DISK_MEBIBYTES = 1500
+"""Room for a second lab, and for the reserve of the first one's running etcd."""
 _DAY = 86_400
 _REMOUNT = 32 | 2 | 4
 """With the flags that the disk has: no programs for others, no devices."""
