@@ -71,7 +71,9 @@ def _bootstrap(release: str, kept: Path) -> None:
     tool = scratch / "tool/usr"
     command = [tool / "sbin/debootstrap", "--variant=minbase", release, scratch / "root", _mirror()]
     environment = os.environ | {"DEBOOTSTRAP_DIR": str(tool / "share/debootstrap")}
-    subprocess.run(command, env=environment, check=True, capture_output=True)
+    # If debootstrap is killed, its mount of /proc and its children must not stay on this machine.
+    private = ["unshare", "--mount-proc", "--pid", "--kill-child"]
+    subprocess.run([*private, *command], env=environment, check=True, capture_output=True)
     (scratch / "root").rename(kept)
     shutil.rmtree(scratch)
 
