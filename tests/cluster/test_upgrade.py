@@ -8,8 +8,10 @@ import backstay
 from tests.support.kubernetes.real_cluster import Boot, Host, Scenario
 
 README = "README.md"
+GUIDE = "docs/guide/upgrade.md"
 CONFIGURATION = "/etc/backstay/backstay.toml"
 MAILS = "/var/lib/backstay/mails"
+NO_RUN = "! systemctl list-jobs | grep backstay-etcd"
 RUNS_OF_THIS_BOOT = "journalctl -b -u backstay-etcd -o cat | grep -cE '^(Finished|Failed to start)'"
 
 
@@ -70,9 +72,12 @@ def set_up_with_last_release(host: Host) -> None:
 
 def upgrade(host: Host) -> None:
     """The steps of the upgrade guide. Only later alerts count."""
+    host.type(GUIDE, "sudo systemctl stop backstay-CLUSTER.timer", CLUSTER="etcd")
+    host.until(NO_RUN)
     host.check(f": >{MAILS}")
     host.type("docs/guide/install.md", f"sudo apt install ./backstay_{backstay.__version__}_amd64.deb", "--yes")
-    host.type("docs/guide/upgrade.md", "sudo backstay run --test")
+    host.type(GUIDE, "sudo systemctl start backstay-CLUSTER.timer", CLUSTER="etcd")
+    host.type(GUIDE, "sudo backstay run --test")
     host.type(README, "sudo backstay deploy systemd --start")
 
 
@@ -82,7 +87,7 @@ def list_backups(host: Host) -> set[str]:
 
 def wait_for_timer(host: Host) -> None:
     """Wait for a whole run that the timer starts from now on."""
-    host.until("! systemctl list-jobs | grep backstay-etcd")
+    host.until(NO_RUN)
     runs = int(host.run(RUNS_OF_THIS_BOOT).out)
     host.until(f"test $({RUNS_OF_THIS_BOOT}) -gt {runs}")
     assert host.check("systemctl show --value -p Result backstay-etcd").strip() == "success"
