@@ -7,7 +7,7 @@ import json
 from collections.abc import Mapping
 from datetime import datetime
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from backstay import errors
 from backstay.backups.assessment.findings import findings_of
@@ -15,6 +15,7 @@ from backstay.backups.companions.paths import UsableFile
 from backstay.durable import LocalDisk, is_temporary, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import decode_advice, encode_advice
 from backstay.formats.assessment import Assessment
 
 
@@ -46,6 +47,7 @@ def save_report(file: Path | None, report: AssessmentReport, backup: str) -> Non
     fields = {
         **report._asdict(),
         "findings": findings,
+        "remedies": [encode_advice(one.remedy) for one in report.findings],
         "backup": backup,
         "expected": {path: usable._asdict() for path, usable in report.expected.items()},
         "lost": {path: since.isoformat() for path, since in report.lost.items()},
@@ -62,12 +64,8 @@ def read_report(file: Path) -> AssessmentReport | None:
     """None if the file is missing or damaged: the backup itself has the result."""
     try:
         fields = json.loads(file.read_bytes())
-        findings = tuple(
-            Finding(code=code, severity=Severity.WARNING, subject=subject, evidence=evidence, remedy=remedy)
-            for code, subject, evidence, remedy in fields["findings"]
-        )
         return AssessmentReport(
-            findings=findings,
+            findings=_read_findings(fields),
             secrets=int(fields["secrets"]),
             key_files=dict(fields["key_files"]),
             backup=str(fields["backup"]),
@@ -78,6 +76,19 @@ def read_report(file: Path) -> AssessmentReport | None:
         )
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return None
+
+
+def _read_findings(fields: Mapping[str, Any]) -> tuple[Finding, ...]:
+    """The findings, with commands for the reader's shell: a unit needs no sudo, but its administrator does.
+
+    0.7.0 writes and reads only the text of each remedy.
+    """
+    rows = fields["findings"]
+    remedies = fields.get("remedies") or [[text] for *_, text in rows]
+    return tuple(
+        Finding(code=code, severity=Severity.WARNING, subject=subject, evidence=evidence, remedy=decode_advice(remedy))
+        for (code, subject, evidence, _), remedy in zip(rows, remedies, strict=True)
+    )
 
 
 def read_newest_report(file: Path | None) -> AssessmentReport | None:
