@@ -31,8 +31,7 @@ def test_an_upgraded_host_is_quiet_after_a_reboot_and_its_timer_saves_a_deleted_
     assert host.check("systemctl cat backstay-etcd.timer") != old_timer
     assert old_backups < list_backups(host)
 
-    host.guest.reboot()
-    host.until_ready()
+    reboot(host)
     assert_quiet(host)
     wait_for_timer(host)
     assert_quiet(host)
@@ -79,6 +78,16 @@ def upgrade(host: Host) -> None:
     host.type(GUIDE, "sudo systemctl start backstay-CLUSTER.timer", CLUSTER="etcd")
     host.type(GUIDE, "sudo backstay run --test")
     host.type(README, "sudo backstay deploy systemd --start")
+
+
+def reboot(host: Host) -> None:
+    """Wait until the controllers work again. While they start, the guest's one processor can make /readyz fail."""
+    host.guest.reboot()
+    host.until_ready()
+    published = "/api/v1/namespaces/default/configmaps/kube-root-ca.crt"
+    host.until(f"api {published} -X DELETE")
+    host.until(f"api {published}")
+    host.until_ready()
 
 
 def list_backups(host: Host) -> set[str]:
