@@ -172,7 +172,7 @@ def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> Memb
         return None
     others = [member for member in _compared_with(state, source) if _may_continue(member, source, state)]
     if source.log is not None:
-        newest = newest_log(
+        newest = _newest_usable_log(
             member for member in others if member.data in (Data.WHOLE, Data.DAMAGED) or member.log.has_its_end
         )
         return newest if newest is not None and newest.log.last > source.log.last else None
@@ -184,7 +184,19 @@ def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> Memb
     # A member whose database is damaged has no revision, but its log may continue the backup further than the founder's.
     ids = {member.id for member in source.members}
     longer = (one for one in others if one.log.has_its_end and one.id in ids and one.log.last > founder.log.last)
-    return None if is_named else newest_log(longer)
+    return None if is_named else _newest_usable_log(longer)
+
+
+def _newest_usable_log(members: Iterable[MemberState]) -> MemberState | None:
+    """Like `newest_log`, but of equal logs it takes the one that is most likely to give the data.
+
+    A log that a restore or a join has begun lacks the earlier entries. Without a database, its host may send the person back.
+    """
+
+    def rank(member: MemberState) -> tuple[EntryId, bool, bool, int]:
+        return member.log.last, member.data is Data.WHOLE, not member.log.lacks_preallocation, -member.id
+
+    return max(members, key=rank, default=None)
 
 
 def has_log_of(member: MemberState, other: MemberState) -> bool:

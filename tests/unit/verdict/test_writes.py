@@ -16,7 +16,7 @@ from backstay.repository.points.source import RecordIndex
 from backstay.verdict import verdicts
 from backstay.verdict.guard import members_to_confirm
 from backstay.verdict.sources import best_sources
-from backstay.verdict.state import BlockedLink, ClusterState, EntryId, RaftLog, Source
+from backstay.verdict.state import BlockedLink, ClusterState, Data, EntryId, RaftLog, Source
 from backstay.verdict.table import Request, decide
 from backstay.verdict.writes import why_loss_unknown
 from tests.support.incidents.cluster_model import (
@@ -79,6 +79,21 @@ def test_a_named_directory_is_compared_with_the_log_of_a_member_that_has_compact
     state = with_data(state, compacted_without_old_keys(), "cp2")
     verdict = decide(state, Request(source=state.data_of(state.members[0])))
     assert isinstance(verdict, verdicts.Bootstrap) and verdict.newer is state.members[1]
+
+
+@pytest.mark.parametrize(
+    ("data", "has_joined", "expected"),
+    [(Data.DAMAGED, False, "cp2"), (Data.DAMAGED, True, "cp3"), (Data.WHOLE, False, "cp3")],
+)
+def test_of_equal_logs_the_person_is_sent_to_the_one_that_can_be_used(
+    data: Data, has_joined: bool, expected: str
+) -> None:
+    state = seen_by_hosts(World.of((Condition.STALE, Condition.STOPPED, Condition.STOPPED), Store.FILLED, Backup.NONE))
+    log = RaftLog(EntryId(10, 93), has_its_end=True)
+    state = with_member(state, "cp2", data=Data.DAMAGED, log=log._replace(lacks_preallocation=has_joined))
+    state = with_member(state, "cp3", data=data, log=log)
+    verdict = decide(state, Request(source=state.data_of(state.members[0])))
+    assert verdict.newer.host == expected
 
 
 @pytest.mark.parametrize("is_recovered", [False, True])
