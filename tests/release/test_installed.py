@@ -14,6 +14,7 @@ import tarfile
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -21,7 +22,7 @@ from tests.release.proof import Release, saves_verifies_and_restores
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.harness.peers import NOT_FOUND
-from tests.support.harness.sandbox import NO_SANDBOX
+from tests.support.harness.sandbox import NO_SANDBOX, REAL_HOME
 from tests.support.hosts.bare_host import copied_host
 from tools.image.layout import unpack_layout
 from tools.image.root import LIBRARIES, OWN_MACHINE, PYTHON
@@ -61,7 +62,9 @@ def test_the_first_lines_of_the_guide_on_a_bare_debian_12(release: Release, etcd
 
 def test_the_rpm_on_a_host_with_an_older_c_library(release: Release, etcd: EtcdProcess, place: Path) -> None:
     host = copied_host("bullseye", place)
-    rpm = [str(install_compilers() / "bin/rpm"), "--root", str(host.root), "--dbpath", "/var/lib/rpm"]
+    with mock.patch.dict(os.environ, REAL_HOME):  # `make release` has installed them there
+        compilers = install_compilers()
+    rpm = [str(compilers / "bin/rpm"), "--root", str(host.root), "--dbpath", "/var/lib/rpm"]
     # The new database of rpm does not list the shell that the package requires.
     subprocess.run([*rpm, "--install", "--nodeps", release.file("*.MACHINE.rpm")], check=True)
     saves_verifies_and_restores(partial(host.run, "backstay"), host.root / "srv", etcd, release.version)
