@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import random
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -26,12 +27,13 @@ from tests.support.incidents.broken_control_plane import (
     copy,
     stop,
 )
-from tests.support.incidents.recoveries import plan_on, recovery_on
+from tests.support.incidents.recoveries import fill, plan_on, recovery_on
 
 __all__ = ["broken"]
 
 DONE_LINES = sorted(range(1, 18, 2), key=lambda line: line % 8)
 """The plan, then two lines for each of eight steps: these are where a step is done. The first, a middle and the last come first."""
+RESTORED = 5
 
 
 @pytest.mark.parametrize("line", also_in_integration(DONE_LINES, 3))
@@ -86,6 +88,42 @@ def test_a_recovery_killed_before_a_step_is_done_can_be_taken_back(broken: Broke
         with pytest.raises(BackstayError) as refused:
             recovery_on(host).rollback()
         assert refused.value.kind is errors.RECOVERY_ABSENT
+
+
+def restart_without_data(broken: BrokenControlPlane) -> None:
+    """A recovery is killed before it stops anything. Then somebody removes the damaged data, and etcd starts."""
+    plane = broken.plane
+    bring(plane, broken.original)
+    die(broken, RESTORED)
+    shutil.rmtree(plane.data / "member")
+    plane.kubelet.go_on()
+    plane.wait_ready()
+
+
+@pytest.mark.integration
+def test_resume_neither_stops_nor_replaces_an_etcd_that_is_in_use_again(broken: BrokenControlPlane) -> None:
+    plane, recovery = broken.plane, recovery_on(LocalHost(broken.plane.root))
+    restart_without_data(broken)
+    fill(plane, 3)
+    with plane.client() as client:
+        client.maintenance.defragment()  # puts the writes into the database
+    etcd = plane.kubelet.process("etcd")
+    with pytest.raises(errors.RecoveryOvertaken):
+        recovery.resume()
+    recovery.rollback()
+    assert plane.kubelet.process("etcd") == etcd
+    with plane.client() as client:
+        assert client.kv.range(b"/registry/", range_end=b"/registry0", count_only=True).count == 3
+    stop(plane)
+
+
+@pytest.mark.integration
+def test_resume_replaces_a_cluster_that_has_only_what_an_api_server_writes(broken: BrokenControlPlane) -> None:
+    restart_without_data(broken)
+    with broken.plane.client() as client:
+        client.kv.put(b"/registry/namespaces/kube-system", b"new")
+    assert recovery_on(LocalHost(broken.plane.root)).resume().keys == KEYS
+    stop(broken.plane)
 
 
 def die(broken: BrokenControlPlane, line: int) -> None:

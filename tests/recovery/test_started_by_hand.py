@@ -6,6 +6,7 @@ import shlex
 import shutil
 import signal
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -25,7 +26,7 @@ def rename(old, new, *, real=os.rename, **options):
         os.kill(os.getpid(), 9)
 import backstay.host.member.data_dir_swap as swap
 swap.move = lambda old, new, disk: rename(old, new)
-run(["recover", "--yes"])
+run(["recover", "--yes", *sys.argv[2:]])
 """
 """A recovery that is killed when it has given a directory a name with this end; for "", before it renames any."""
 
@@ -179,6 +180,42 @@ def test_resume_and_rollback_count_the_writes_that_are_only_in_the_log(
     assert "1 write" in workstation.type("backstay recover --rollback --dry-run")
     workstation.stop()
     assert "1 write" in workstation.type("backstay recover --rollback --dry-run")
+
+
+@pytest.mark.parametrize("kind", ["plain", "etcd"])
+@pytest.mark.parametrize("meanwhile", ["the disk returns", "a client writes"])
+def test_a_resumed_restore_of_a_backup_loses_no_more_than_its_plan_has_shown(
+    workstation: Workstation, kind: str, meanwhile: str, newest_peer: Peer, tmp_path: Path
+) -> None:
+    store = Store(workstation, kind, newest_peer)
+    store.ask("put late unsaved")
+    workstation.stop()
+    if meanwhile == "the disk returns":
+        store.data.rename(tmp_path / "unmounted")
+    assert workstation.user.run("-c", _DIES, "", "--from", "backups@latest").returncode == -signal.SIGKILL
+    if meanwhile == "the disk returns":
+        (tmp_path / "unmounted").rename(store.data)
+    else:
+        workstation.start(store.command)
+        store.ask("put later unsaved")
+        workstation.stop()
+    workstation.type("backstay recover --resume", errors.RECOVERY_OVERTAKEN.exit_status)
+    workstation.type(workstation.printed("backstay recover --rollback") + " --yes")
+    workstation.start(store.command)
+    assert store.ask("get late --prefix").count("unsaved") == (1 if meanwhile == "the disk returns" else 2)
+
+
+def test_resume_puts_the_last_copy_of_a_removed_directory_in_place(workstation: Workstation, newest_peer: Peer) -> None:
+    store = Store(workstation, "plain", newest_peer)
+    store.damage()
+    assert workstation.user.run("-c", _DIES, "").returncode == -signal.SIGKILL
+    shutil.rmtree(store.data)
+    workstation.start(store.command)
+    store.ask("put first new")
+    workstation.stop()
+    workstation.type("backstay recover --resume")
+    workstation.start(store.command)
+    assert "unsaved" in store.ask("get late")
 
 
 def test_a_store_that_is_not_known_is_not_guessed(workstation: Workstation, newest_peer: Peer) -> None:

@@ -1,4 +1,4 @@
-"""Notices that the data of a member has changed while a person was reading a plan.
+"""Notices that the data of a member has changed since a plan was made.
 
 The answer to a question covers the data that the plan has shown. A colleague may mount the right disk meanwhile, or put the old
 directory back: then the plan would replace data that nobody has looked at.
@@ -7,6 +7,7 @@ directory back: then the plan would replace data that nobody has looked at.
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
@@ -14,7 +15,9 @@ from backstay import errors
 from backstay.history.fingerprint import fingerprint_of
 from backstay.host.control_plane import is_locked
 from backstay.recover.bootstrap.old_cluster import stored_in
-from backstay.snapshot.opened import open_directory, open_file
+from backstay.recover.bootstrap.survivors import end_of_log
+from backstay.recover.sources.candidate import MemberFiles
+from backstay.snapshot.opened import OpenedStore, open_directory, open_file
 from backstay.verdict.state import FIRST_REVISION
 
 
@@ -33,17 +36,45 @@ def stamp_of(data_directory: Path) -> DataStamp:
     return DataStamp()
 
 
+@dataclass(frozen=True, slots=True)
+class DataPosition:
+    """The last entry of a member's log, and the revision of its database. Unlike a stamp, it is the same after a reboot."""
+
+    term: int = 0
+    index: int = 0
+    revision: int = FIRST_REVISION
+
+
+def position_of(files: MemberFiles) -> DataPosition:
+    """The position of these files. Those that are missing or unreadable count as new."""
+    last = end_of_log(files.log).last
+    return DataPosition(last.term, last.index, max(stored_in(files.database).revision, FIRST_REVISION))
+
+
 def newest_revision(data_directory: Path, log_directory: Path | None = None) -> int:
-    """The revision of a member with the writes in its log; that of its database alone if it runs, or if the log is unusable.
+    """The revision of a member's newest state; 0 if it cannot be read."""
+    with suppress(errors.BackstayError), _open_newest(data_directory, log_directory) as store:
+        return store.revision
+    return 0
+
+
+def is_empty_cluster(files: MemberFiles) -> bool:
+    """Whether a member's newest state is known to have no keys of users."""
+    with suppress(errors.BackstayError), _open_newest(files.directory, files.log) as store:
+        return fingerprint_of(store).is_empty
+    return False
+
+
+def _open_newest(data_directory: Path, log_directory: Path | None) -> OpenedStore:
+    """A member's data with the writes in its log; its database alone if it runs, or if the log is unusable.
 
     The database is not enough: `backstay serve` has its recent writes only in the log, even after a clean stop.
     """
     database = _database(data_directory)
     with suppress(errors.BackstayError, OSError):
         if not is_locked(database):
-            with open_directory(data_directory, wal_directory=log_directory, adopt_log=True) as store:
-                return store.revision
-    return stored_in(database).revision
+            return open_directory(data_directory, wal_directory=log_directory, adopt_log=True)
+    return open_file(database)
 
 
 def has_other_data(data_directory: Path, earlier: DataStamp, *, was_empty: bool) -> bool:

@@ -25,6 +25,7 @@ from backstay.host.control_plane import CONTROLLERS
 from backstay.host.discovery import HostFiles
 from backstay.host.member.find import Members
 from backstay.recover import journal as journals
+from backstay.recover.bootstrap.later_writes import refuse_later_writes
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import RecoverReport, RollbackReport
 from backstay.recover.bootstrap.survivors import Survivor
@@ -289,6 +290,8 @@ class Recovery:
             if journal.state is State.STANDING_BY:
                 return self._start_again(journal, answers)
             work = self._work(journal)
+            if journal.task is Task.BOOTSTRAP:
+                refuse_later_writes(work)  # before a step stops an etcd that works again
             if journal.state is State.RUNNING and not journal.has_begun("stop"):
                 self.require_restartable(journal.plan)
             return self._run_steps(work)

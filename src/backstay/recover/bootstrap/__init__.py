@@ -5,6 +5,7 @@ survivors     the data that is left on each host, as one line
 facts         everything that the plan needs
 confirmation  requires that people and the other hosts agree
 plan, steps   the plan, and each step with its rollback
+later_writes  protects what etcd has stored during an interruption
 verify        proves that the new etcd has everything
 lost_changes  the keys that a restore lost
 report        the report

@@ -31,7 +31,7 @@ from backstay.host.member.processes import FileRole
 from backstay.host.silent_mounts import is_below
 from backstay.recover.bootstrap.old_cluster import OldCluster, find_old_cluster, stored, who_runs, with_remembered
 from backstay.recover.bootstrap.survivors import Survivor, agrees, look
-from backstay.recover.data_stamp import DataStamp, data_has_changed, has_other_data, stamp_of
+from backstay.recover.data_stamp import DataPosition, DataStamp, data_has_changed, has_other_data, position_of, stamp_of
 from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
 from backstay.recover.host.eligibility import refuse_manual_member
@@ -138,6 +138,7 @@ class RecoverFacts(HostFacts):
     served_revision: int = 0
     """The highest revision of which this host knows that clients may have seen it."""
     stamp: DataStamp = DataStamp()  # noqa: RUF009 - immutable
+    position: DataPosition | None = None
     is_database_removed: bool = False
     """Whether etcd runs on a database that is no longer in its data directory."""
 
@@ -228,6 +229,7 @@ def gather_facts(
         other_directories=_other_directories(found.data_directory, host),
         is_source_in_use=local.is_within(own),
         stamp=stamp_of(found.data_directory),
+        position=position_of(own),
         is_database_removed=removed is not None and removed.role is FileRole.DATABASE,
         voter=voter_of(host, found.cluster_name, found.data_directory),
         votes=votes_of(options.seen, stored(found.data_directory)),

@@ -23,6 +23,7 @@ from backstay.recover.bootstrap.confirmation import objection_to, replaces_serve
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import ignores_strangers
 from backstay.recover.bootstrap.stale_leases import foreign_lease_notices, lease_notices, longest_stale_ttl
+from backstay.recover.data_stamp import DataPosition
 from backstay.recover.host import new_host
 from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import (
@@ -135,6 +136,8 @@ class RecoverPlan(new_host.InstallingPlan):
     """The age in seconds that has decided about the leases; 0 if it is unknown."""
     gone: tuple[str, ...] = ()
     """The names of those `others` that nobody expects: a person has given them up, or they have never run."""
+    old_position: DataPosition | None = None
+    """Of the data that is replaced. None if it serves users: whoever confirms that gives up their further writes too."""
 
     @property
     def expected(self) -> tuple[OtherHost, ...]:
@@ -208,6 +211,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     if options.new_files is not None:
         steps = new_host.with_installation(steps, files, before="stop")
         notices += new_host.notices(options.new_files, facts.etcd, began)
+    serves_users = facts.is_healthy and choice.own_data is not Data.NONE
     return RecoverPlan(
         **host,
         source=choice.name,
@@ -256,6 +260,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         fenced=tuple(map(hex_id, fence.removed)) if fence is not None else (),
         others=tuple(OtherHost(name_of(other), client_url_of(other, facts.etcd)) for other in facts.old.joining),
         gone=_gone(facts, options),
+        old_position=None if serves_users else facts.position,
         join_url=facts.join_url,
         addresses=tuple(_addresses(facts)),
         given_up=tuple(member.name for member in facts.running),

@@ -16,17 +16,16 @@ from backstay.errors.suggest import OWN, advice, suggest
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import new_data, verify
+from backstay.recover.bootstrap.later_writes import refuse_later_writes
 from backstay.recover.bootstrap.old_cluster import first_answering
 from backstay.recover.bootstrap.plan import RecoverPlan, cluster_of
 from backstay.recover.bootstrap.verify import Prediction
-from backstay.recover.data_stamp import newest_revision
 from backstay.recover.host import control_plane
 from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
 from backstay.recover.host.new_host_steps import install_files, restart_kubelet, uninstall_files
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.step_context import Act, Result, Work
 from backstay.snapshot.restore import RestoreResult
-from backstay.text.plural import counted
 
 
 def prove(work: Work[RecoverPlan]) -> Result:
@@ -76,29 +75,11 @@ def exchange(work: Work[RecoverPlan]) -> Result:
                 name,
             ),
         )
-    _refuse_later_writes(work)
-    return control_plane.exchange(work)
-
-
-def _refuse_later_writes(work: Work[RecoverPlan]) -> None:
-    """The restore had all writes of this member, but etcd may have run on the old data since, as during an interruption."""
-    plan = work.plan
-    restored = work.journal.result("restore") or {}
     may_have_run = work.source is None or bool(plan.start_command)
-    had_all_writes = plan.local.is_within(plan.own) and restored.get("why_incomplete") == ""
-    if not (may_have_run and had_all_writes and all(swap.is_untouched for swap in plan.exchanges)):
-        return
-    later = newest_revision(plan.data_directory, plan.log_directory) - restored["revisions"][0]
-    if later > 0:
-        raise errors.RECOVERY_OVERTAKEN.error(
-            "etcd has run in the meantime, so its data was not replaced",
-            where=str(plan.data_directory),
-            why=f"it has got {counted(later, 'write')} that the restored data lacks",
-            next_step=advice(
-                "end this recovery with `sudo backstay recover --rollback`, which keeps these writes. Then recover again, if "
-                "that is still needed"
-            ),
-        )
+    if may_have_run and all(swap.is_untouched for swap in plan.exchanges):
+        control_plane.stop_again(work)  # the log of a running etcd cannot be applied
+        refuse_later_writes(work)
+    return control_plane.exchange(work)
 
 
 def guard_manifest(work: Work[RecoverPlan]) -> Result:

@@ -74,6 +74,12 @@ def stop(work: Work[HostPlan]) -> Result:
     return {"old": [str(swap.live) for swap in work.plan.exchanges if swap.live.exists()]}
 
 
+def stop_again(work: Work[HostPlan]) -> None:
+    """Stop what has started since the step `stop`: systemd starts its units when the host boots."""
+    if any(member.is_running() is not False for member in work.members()):
+        stop(work)
+
+
 def stop_and_hold(work: Work[HostPlan]) -> Result:
     """Stop the control plane, and keep etcd from starting when the host boots."""
     result = stop(work)
@@ -156,8 +162,7 @@ def exchange(work: Work[HostPlan]) -> Result:
     for swap in plan.exchanges:
         if _has_lost_new_directory(work, swap):
             raise RestoredDataLost.of(swap)
-    if any(member.is_running() is not False for member in work.members()):
-        stop(work)  # the host has booted since, and systemd has started its units again
+    stop_again(work)
     work.etcd.exchange_data(plan.data_directory, plan.exchanges)
     remove_empty(plan.data_target)
     return {"kept": [str(swap.kept) for swap in plan.exchanges if swap.kept.exists()]}
@@ -196,7 +201,7 @@ def _is_of_new_member(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
     return not has_database or any(listed.id == member for listed in stored(plan.data_directory).members)
 
 
-def _has_exchanged(work: Work[HostPlan]) -> bool:
+def has_exchanged(work: Work[HostPlan]) -> bool:
     """Whether the recovery has moved a directory of the old data."""
     return work.journal.has_begun("exchange") and not all(swap.is_untouched for swap in work.plan.exchanges)
 
@@ -209,7 +214,7 @@ def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
     """
     if not work.journal.has_begun(written_by) or work.journal.state is State.OLD_DATA_BACK:
         return
-    is_exchanged = _has_exchanged(work)
+    is_exchanged = has_exchanged(work)
     if is_exchanged:
         stop(work)
     for swap in work.plan.exchanges:
