@@ -38,7 +38,8 @@ def _has_outgrown_restore(work: Work[RecoverPlan]) -> bool:
 
     If it has fewer, somebody has removed the source. Then the restored data may be the last copy, which a rollback would delete.
     """
-    plan, restored = work.plan, work.journal.result("restore")
+    plan = work.plan
+    restored = work.journal.result("restore")
     if restored is None:
         return False  # the restore will read the later writes too
     if plan.old_position is None and restored.get("why_incomplete") != "":
