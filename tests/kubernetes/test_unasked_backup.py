@@ -41,6 +41,10 @@ def test_one_notice_arrives_and_its_command_restores_the_last_state_also_six_day
             ],
         )
         cli.kubectl("-n", "production", "create", "deployment", "web", "--image=web")
+        cli.wait_for(
+            lambda: "default" in cli.kubectl("-n", "production", "get", "serviceaccounts").stdout,
+            "the controllers do not create the service account",
+        )
         hosts.variables["KUBECONFIG"] = str(plane.path(PKI) / "administrator.conf")
         hosts.wait(days=8)  # the age of the namespaces
         hosts.set_up(cli.connection, HOSTS)
