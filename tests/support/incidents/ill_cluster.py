@@ -35,6 +35,8 @@ from tests.support.hosts.three_hosts import Hosts, lasting_ports
 
 LARGE_PREFIX = b"/registry/large/"
 _PROC = Path("/proc")
+_SLOW_LISTS_PER_VOLLEY = 7
+_MOST_READERS = 20
 
 
 class IllCluster:
@@ -118,7 +120,10 @@ class IllCluster:
 
     @contextmanager
     def large_lists(self, name: str) -> Iterator[None]:
-        """They come in volleys. On a busy machine, single clients are so slow that etcd has no trouble with them."""
+        """They come in volleys. On a busy machine, single clients are so slow that etcd has no trouble with them.
+
+        A fast machine has no trouble with small volleys either, so they grow until etcd's own log complains.
+        """
         plane = self.hosts[name]
         with plane.client() as client:
             for number in range(100):
@@ -131,17 +136,25 @@ class IllCluster:
             f"--key={files.key}",
         ]
         command = [plane.peer.etcdctl, *login, "--command-timeout=60s", "get", "--prefix", LARGE_PREFIX]
-
-        def volley(_: threading.Event) -> None:
-            for reader in [subprocess.Popen(command, stdout=subprocess.DEVNULL) for _ in range(8)]:
-                reader.wait()
+        readers = 8
+        harmful_volleys = 0
 
         def slow_lists() -> int:
             lines = (plane.root / "etcd.log").read_text().splitlines()
             return sum("took too long" in line and "range_response_count:100 " in line for line in lines)
 
+        def volley(_: threading.Event) -> None:
+            nonlocal readers, harmful_volleys
+            before = slow_lists()
+            for reader in [subprocess.Popen(command, stdout=subprocess.DEVNULL) for _ in range(readers)]:
+                reader.wait()
+            if slow_lists() - before >= _SLOW_LISTS_PER_VOLLEY:
+                harmful_volleys += 1
+            else:
+                readers = min(readers + 4, _MOST_READERS)
+
         with repeating(volley):
-            plane.wait_for(lambda: slow_lists() >= 12, "the lists do not slow etcd")
+            plane.wait_for(lambda: harmful_volleys >= 2, "the lists do not slow etcd")
             yield
 
     @contextmanager
