@@ -19,8 +19,14 @@ def release() -> Release:
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Path:
-    """A directory that every user may enter, as the image's user does."""
-    for path in (tmp_path, *tmp_path.parents[:2]):
-        path.chmod(0o755)
+def place(tmp_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A directory that every user may enter, as the image's user does.
+
+    Only pytest's own directories are opened: with `--basetemp`, the one above them may be /tmp or a home directory.
+    """
+    base = tmp_path_factory.getbasetemp()
+    tmp_path.chmod(0o755)
+    base.chmod(0o755)
+    if base.parent.name.startswith("pytest-of-"):
+        base.parent.chmod(0o755)
     return tmp_path
