@@ -63,7 +63,8 @@ def test_a_removed_member_comes_back(pods: BitnamiChart) -> None:
     else:
         assert pods.run("recover", "--yes")[0] == 0
     assert_whole(pods, "saved", "later", "meanwhile")
-    assert pods.run("doctor")[1]["cause"] == "none"
+    diagnosis = pods.run("doctor")[1]
+    assert diagnosis["cause"] == "none", diagnosis["sentence"]
 
 
 @each_variant

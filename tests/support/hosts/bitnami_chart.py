@@ -123,6 +123,7 @@ class BitnamiChart(SimulatedStatefulSet):
             self.container["lifecycle"] = {"preStop": {"exec": {"command": [f"{_SCRIPTS}/etcd/prestop.sh"]}}}
         if variant.has_password:
             self.credentials = Credentials(user="root", password=PASSWORD)
+            variables["ETCD_BCRYPT_COST"] = "4"  # on a busy machine, the default makes each login a stall
             variables["ETCD_AUTH_TOKEN"] = f"jwt,priv-key={_HOME}/token.pem,sign-method=RS256,ttl=10m"
             if variant.has_hook:
                 variables["ETCD_ROOT_PASSWORD"] = PASSWORD
