@@ -25,11 +25,12 @@ from tests.support.samples.released_program import RELEASES, ROOT, ReleasedProgr
 from tools.tar_files import extract_all
 
 DATA = ROOT / "tests/data"
+OF_FORMAT_2 = ("format-2.tar.xz", "three-hosts-96b878ad.tar.xz")
 GOLDEN = sorted(
     path
     for folder in ("repository", "hosts")
     for path in (DATA / folder).glob("*.tar.xz")
-    if "format-2" not in path.name
+    if path.name not in OF_FORMAT_2
 )
 OF_FORMAT_1 = RELEASES[-8:]
 SWEEP = ("--grace", "0", "--allow-many")
@@ -40,9 +41,13 @@ def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[st
     golden = directory / "golden"
     with tarfile.open(archive) as packed:
         extract_all(packed, golden)
+    if (golden / "format-1").exists():
+        golden /= "format-1"
     cli = RepositoryCli(directory, capsys)
     cli.place = next(golden / name for name in ("place", "near", "sealed") if (golden / name).exists())
-    cli.key = next(golden / name for name in ("operator.key", "identity") if (golden / name).exists())
+    cli.key = next(
+        golden / name for name in ("operator.key", "safe/operator.key", "identity") if (golden / name).exists()
+    )
     root = SigningKey(bytes(32))
     replace_root_key(cli.place, root)
     cli.kit.write_text(root.as_text())

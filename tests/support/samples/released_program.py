@@ -29,7 +29,7 @@ from tests.support.harness.sandbox import REAL_HOME
 from tools.tar_files import extract_all
 
 ROOT = Path(__file__).parents[3]
-RELEASES = ("888cf94b", "a9cc21ad", "8964bb91", "5e986bcf", "994594d4", "79c1ae57", "b7ff140b", "6084967")
+RELEASES = ("96b878ad", "888cf94b", "a9cc21ad", "8964bb91", "5e986bcf", "994594d4", "79c1ae57", "b7ff140b", "6084967")
 """The released commits, the newest first."""
 _SANDBOX = f'__import__("os").environ.get("{SANDBOX_VARIABLE}", "")'
 _DEFAULTS = {
@@ -81,7 +81,8 @@ def source_of(release: str, directory: Path) -> Path:
         pytest.skip(f"{NOT_FOUND}the history of the source code, which has release {release}")
     with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as archive:
         extract_all(archive, directory)
-    _confine_to_sandbox(directory / "src")
+    if not (directory / "src/backstay/runtime/machine.py").exists():
+        _confine_to_sandbox(directory / "src")
     return directory / "src"
 
 

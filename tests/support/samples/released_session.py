@@ -28,6 +28,7 @@ PLACES = ("near", "far", "files", "copied", "rotated")
 
 CONFIGURATION = """\
 state_dir = "{root}/state"
+scratch_dir = "{root}"
 
 [tiers.own]
 like = "production"
@@ -60,6 +61,7 @@ tier = "own"
 site = "fra"
 repositories = ["near", "far", "files"]
 watch = true
+notice_deletions = true
 keys_elsewhere = false
 """
 """Every key of the released commit but those of certificates and companions, which name files of their own."""
