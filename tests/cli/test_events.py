@@ -88,9 +88,7 @@ def test_a_deletion_is_told_once_and_ends_when_everything_is_back(host: Host) ->
     assert host.out.count("namespace webshop (20 objects) was deleted") == 1
     assert host.run("status", "--html", "page.html") == 3
     assert (
-        host.out.count("WARNING") == 1
-        and "near, far and files" in host.out
-        and "kube restore near -n webshop" in host.out
+        host.out.count("WARNING") == 1 and "near, far and files" in host.out and "kube restore -n webshop" in host.out
     )
     assert not re.search("[0-9a-f]{16}", host.out)
     assert Path("page.html").read_text().count("(20 objects) was deleted") == 1
@@ -101,7 +99,7 @@ def test_a_deletion_is_told_once_and_ends_when_everything_is_back(host: Host) ->
         "files",
     ]
     host.run("doctor", **host.etcd.environment)
-    assert "WARN:  namespace webshop (20 objects)" in host.out and host.out.endswith("restore near -n webshop\n")
+    assert "WARN:  namespace webshop (20 objects)" in host.out and host.out.endswith("restore -n webshop\n")
     (alert,) = host.told()
     assert alert.count("20 objects") == 1
     stored = (file.read_bytes() for name in ("near", "files") for file in Path(name).rglob("*") if file.is_file())
@@ -259,5 +257,5 @@ def test_a_run_removes_the_history_that_a_restore_has_secured_a_week_ago(host: H
 def test_a_run_on_a_terminal_breaks_no_command(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("backstay.cli.output.line_wrap.width", lambda: 40)
     host.night(delete=SHOP)
-    assert "  Bring it back:  backstay kube restore near -n webshop\n" in host.out
+    assert "  Bring it back:  backstay kube restore -n webshop\n" in host.out
     assert "namespace webshop (20 objects) was deleted" not in host.out, "sentences are wrapped"

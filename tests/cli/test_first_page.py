@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.app import build_root, run
+from backstay.cli.app import run
 from backstay.cli.command_table import TABLE
 from backstay.cli.overview import STEPS
 from backstay.repository.points import selection
 from tests.support.backups.sample_repository import SetClock, small_history
-from tests.support.commands.command_parser import parse
+from tests.support.commands.command_parser import parse_example
 from tests.support.commands.repository_cli import RepositoryCli
 
 
@@ -25,10 +25,10 @@ def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: p
     assert len(commands) == 14
     assert max(map(len, page.splitlines())) <= 80
     for line in commands:
-        parse(build_root(), line.split())
+        parse_example(line.split())
 
 
-def test_the_help_fits_45_lines_begins_with_the_steps_and_names_every_command_or_its_group(
+def test_the_help_fits_45_lines_begins_with_the_everyday_verbs_and_names_every_command_or_its_group(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
@@ -36,7 +36,11 @@ def test_the_help_fits_45_lines_begins_with_the_steps_and_names_every_command_or
     page = capsys.readouterr().out
     assert len(page.splitlines()) <= 45
     assert max(map(len, page.splitlines())) <= 80
-    assert re.findall(r"^(\w[\w ]*):$", page, re.MULTILINE) == [*STEPS, "More", "Other commands"]
+    headings = re.findall(r"^(\w[\w ]*):$", page, re.MULTILINE)
+    assert headings == ["Every day", *(step for step in STEPS if step != "See that it works"), "More", "Other commands"]
+    everyday = page.partition("Try it:")[0]
+    assert all(f"\n  {verb}  " in everyday for verb in ("status", "list", "backup", "verify", "run"))
+    assert "To test a backup, take `drill`." in everyday
     assert all(f"\n  {example.path}  " in page for examples in STEPS.values() for example in examples)
     named = re.findall(r"^  ([\w-]+)", page, re.MULTILINE) + re.findall(r"[\w-]+", page.split("Other commands:")[1])
     assert {entry.path.split()[0] for entry in TABLE} <= set(named)

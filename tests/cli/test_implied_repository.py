@@ -7,9 +7,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import click
 import pytest
 
-from backstay.cli.app import run
+from backstay.cli.app import build_root, run
+from backstay.cli.grammar import CompletedArgument
+from backstay.cli.implied_repository import READING_ONE_COPY, without_repository
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 
@@ -225,3 +228,49 @@ def test_an_import_goes_on_under_the_name_that_an_earlier_release_gave_it(host: 
     before = host.json("list", "far")
     host.json("import", "new.db", "far")
     assert host.json("list", "far") == before
+
+
+@pytest.mark.parametrize(
+    ("command", "arguments", "printed"),
+    [
+        ("kube restore", " near -n shop", " -n shop"),
+        ("kube restore", " near configmap/app -n shop", " configmap/app -n shop"),
+        ("kube lost", " --from near", ""),
+        ("restore", " near --at 5d1c-7 --to a.db", " --at 5d1c-7 --to a.db"),
+        ("verify", " near", ""),
+        ("kube restore", " far -n shop", None),
+        ("kube restore", " near@5d1c-7 -n shop", None),
+        ("kube restore", " near widgets.example.com/a", None),
+        ("keys", " near /registry", None),
+        ("list", " near", None),
+        ("repair", " near", None),
+    ],
+)
+def test_a_printed_command_loses_its_repository_only_if_that_changes_nothing(
+    tmp_path: Path, command: str, arguments: str, printed: str | None
+) -> None:
+    file = tmp_path / "backstay.toml"
+    file.write_text(CONFIGURATION.format(root=tmp_path, endpoint="http://127.0.0.1:1"))
+    assert without_repository({}, str(file), command, arguments) == (arguments if printed is None else printed)
+    file.write_text(file.read_text() + OTHER_CLUSTER)
+    assert without_repository({}, str(file), command, arguments) == arguments
+
+
+def test_each_command_that_is_printed_without_its_repository_finds_it() -> None:
+    for command in READING_ONE_COPY - {"kube lost"}:
+        found = build_root()
+        for word in command.split():
+            found = found.get_command(click.Context(found), word)
+        assert any(isinstance(parameter, CompletedArgument) for parameter in found.params), command
+
+
+def test_a_result_names_the_copy_that_was_chosen_and_verify_names_the_others(host: Host) -> None:
+    assert host.run("verify") == 0
+    assert "UTC in near: every byte" in host.out
+    assert "far was not read. To verify it, run `backstay verify far`." in host.out
+    assert host.json("verify", host.far)["not_read"] == ["near"]
+    assert host.json("verify", "far")["not_read"] == []
+    assert host.run("restore", "--to", "a.db") == 0
+    assert "UTC from near to a.db" in host.out
+    host.run("drill", host.far)
+    assert "UTC in far" in host.out

@@ -253,7 +253,7 @@ def test_a_definition_is_saved_and_listed_without_a_notice(hosts: TimerHosts, cl
     cluster.remove(definition)
     assert "extra_backup" in hosts.timer()
     (listed,) = hosts.listed()
-    assert listed["objects"] == 2 and "near crd/cars.example.com" in listed["restore"] and not hosts.alerts
+    assert listed["objects"] == 2 and "restore crd/cars.example.com" in listed["restore"] and not hosts.alerts
 
 
 def test_an_extra_backup_does_not_split_a_mass_deletion(hosts: TimerHosts, cluster: Namespaces) -> None:

@@ -9,13 +9,13 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.app import build_root, run
+from backstay.cli.app import run
 from backstay.cli.commands.explain.etcd_messages import MESSAGES
 from backstay.doctor.priority import RULES
 from backstay.lab.definition import NAMES
 from tests.docs.guide_runner import Session, command_lines, commands_in_sentences, copied_words, difference, sessions
 from tests.docs.guide_scenes import SCENES, scene
-from tests.support.commands.command_parser import backstay_lines, parse
+from tests.support.commands.command_parser import backstay_lines, parse_example
 from tests.support.commands.terminal import terminal_here
 from tools.failure_pages import BEGIN
 
@@ -50,7 +50,7 @@ def test_a_page_says_symptom_proof_fix_and_prevention(page: Path) -> None:
 def test_every_command_of_a_page_parses(page: Path) -> None:
     for line in command_lines(page):
         for words in backstay_lines(line):
-            parse(build_root(), words)
+            parse_example(words)
 
 
 @pytest.mark.parametrize("page", [*PAGES, *REFERENCE, README], ids=lambda page: page.stem)
@@ -58,7 +58,7 @@ def test_every_command_in_a_sentence_that_says_more_than_its_name_parses(page: P
     for line in commands_in_sentences(page):
         for words in backstay_lines(line):
             try:
-                parse(build_root(), words)
+                parse_example(words)
             except click.exceptions.Exit:
                 pass  # --version
             except click.BadParameter as problem:  # NUMBER stands for one

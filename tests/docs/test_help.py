@@ -11,11 +11,11 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.app import build_root, run
+from backstay.cli.app import run
 from backstay.cli.command_groups import Command, LazyGroup, load
 from backstay.cli.command_table import GROUPS, TABLE, CommandRow
 from backstay.cli.commands.ctl import command_table as ctl
-from tests.support.commands.command_parser import backstay_lines, parse
+from tests.support.commands.command_parser import backstay_lines, parse_example
 from tools.manpages import write_pages
 
 
@@ -55,7 +55,7 @@ def test_every_command_has_help_and_examples(entry: CommandRow) -> None:
 def test_every_example_parses(entry: CommandRow) -> None:
     for line in examples_of(load(entry)):
         for words in backstay_lines(line):
-            parse(build_root(), words)
+            parse_example(words)
 
 
 @pytest.mark.parametrize("entry", ENTRIES, ids=lambda entry: entry.path)

@@ -7,10 +7,12 @@ import re
 import sys
 from collections.abc import Mapping
 from contextlib import AbstractContextManager
+from functools import partial
 from typing import Any
 
 import click
 
+from backstay.cli.implied_repository import without_repository
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import TYPED
 from backstay.durable.state_directory import StateDirectory
@@ -34,7 +36,12 @@ def keeping_options(ctx: click.Context) -> AbstractContextManager[None]:
 def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell:
     """The shell in which the running command was typed. It still has its variables, unless sudo stands between."""
     environment = (ctx.find_object(Invocation) or Invocation()).environment
-    shell = Shell(config=config, state_directory=state_directory, hidden_from_sudo=programs_hidden_from_sudo())
+    shell = Shell(
+        config=config,
+        state_directory=state_directory,
+        hidden_from_sudo=programs_hidden_from_sudo(),
+        shorten=partial(without_repository, environment),
+    )
     if "SUDO_USER" not in environment or _INTERACTIVE.fullmatch(environment.get("SUDO_COMMAND", "")):
         is_service = os.geteuid() == 0 and "JOURNAL_STREAM" in environment
         return shell._replace(user="root") if is_service else shell._replace(owns_etcd=_owns_etcd(environment))

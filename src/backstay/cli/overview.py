@@ -43,16 +43,19 @@ STEPS: dict[str, tuple[Example, ...]] = {
         Example("kube top", "sudo backstay kube top live", "why the database is large"),
     ),
     "Get something back": (
-        Example("kube restore", "sudo backstay kube restore REPO -n NAME", "a deleted namespace"),
-        Example("restore", "sudo backstay restore REPO --to old.db", "a backup, as a file"),
+        Example("kube restore", "sudo backstay kube restore -n NAME", "a deleted namespace"),
+        Example("restore", "sudo backstay restore --to old.db", "a backup, as a file"),
     ),
     "Recover": (
         Example("doctor", "sudo backstay doctor", "what is wrong, and the next command"),
         Example("recover", "sudo backstay recover", "bring a dead control plane back"),
     ),
 }
-_OWN_LINE = ("serve", "ctl")
-"""Commands outside the steps that get a line in `--help`, as groups do."""
+EVERYDAY = ("status", "list", "backup", "verify", "tag", "hold", "delete", "run")
+"""The commands and groups with which `--help` begins."""
+_WHICH_TEST = "To test a backup, take `drill`. `verify` is quicker, and starts no etcd."
+_MORE = ("serve", "ctl", "kube", "retention", "lab")
+"""The other commands and groups that get a line of their own."""
 
 
 def first_page() -> str:
@@ -93,23 +96,31 @@ class RootGroup(LazyGroup):
             return
         self.format_usage(ctx, formatter)
         formatter.write(f"\n{PURPOSE}\n\n")
-        commands = {path: entry.summary for path, entry in self.below().items()}
-        sections = {
-            title: {example.path: commands[example.path] for example in examples if example.path in commands}
-            for title, examples in STEPS.items()
-        }
-        names = self.list_commands(ctx)
-        sections["More"] = {name: commands[name] for name in _OWN_LINE if name in commands}
-        sections["More"] |= {f"{name} ...": self.summaries[name] for name in sorted(names) if name not in commands}
-        shown = {name for rows in sections.values() for name in rows}
-        width = max(map(len, shown), default=0)
-        for title, rows in sections.items():
-            if rows:
-                formatter.write_heading(title)
-                with formatter.indentation():
-                    formatter.write_dl([(name.ljust(width), summary) for name, summary in rows.items()])
+        described = self._write_sections(formatter)
         formatter.write_heading("Other commands")
         with formatter.indentation():
-            formatter.write_text(", ".join(sorted(name for name in names if name in commands and name not in shown)))
+            formatter.write_text(", ".join(sorted(set(self.list_commands(ctx)) - described)))
         formatter.write("\n`backstay --help-all` describes every command, and the options for all of them.\n")
         formatter.write("`backstay help COMMAND` shows the options and examples of one command.\n")
+
+    def _write_sections(self, formatter: click.HelpFormatter) -> set[str]:
+        """Describe the everyday commands, and then those of the steps. Returns the names that have got a line."""
+        rows = {name: (f"{name} ...", summary) for name, summary in self.summaries.items()}
+        rows |= {path: (path, entry.summary) for path, entry in self.below().items()}
+        steps = {
+            title: tuple(example.path for example in examples if example.path not in EVERYDAY)
+            for title, examples in STEPS.items()
+        }
+        sections = {"Every day": EVERYDAY, **steps, "More": _MORE}
+        described = {name for names in sections.values() for name in names if name in rows}
+        width = max((len(rows[name][0]) for name in described), default=0)
+        for title, names in sections.items():
+            own = [rows[name] for name in names if name in rows]
+            if not own:
+                continue
+            formatter.write_heading(title)
+            with formatter.indentation():
+                formatter.write_dl([(label.ljust(width), summary) for label, summary in own])
+                if names is EVERYDAY:
+                    formatter.write_text(_WHICH_TEST)
+        return described

@@ -55,6 +55,8 @@ class Shell(NamedTuple):
     """The programs in /usr/local/bin, if sudo does not search there."""
     owns_etcd: bool = False
     """Whether this user has started etcd by hand, and so needs no sudo for its files and its backups."""
+    shorten: Callable[[str, str, str], str] | None = None
+    """Takes `config`, a command and its arguments. Returns the arguments without what that configuration implies."""
 
     def path_of(self, program: str) -> str:
         """The name under which sudo finds `program`."""

@@ -145,6 +145,8 @@ class _Call(NamedTuple):
             return line + rest
         if shell.statefulset and self.name in ("doctor", "recover"):
             return f"{line} {shell.statefulset}{rest}"
+        if shell.shorten is not None and "--config" not in self.options:
+            rest = shell.shorten(shell.config, self.name, rest)
         line += rest
         if is_suggested:
             has_state = reads_state(self.name)

@@ -62,16 +62,16 @@ STORY = (
     Chapter(
         "Bring everything back, while the cluster keeps running",
         (
-            "backstay kube restore near -n production --yes",
+            "backstay kube restore -n production --yes",
             "kubectl get secret new-key -n production",
             "backstay status",
         ),
     ),
 )
 TO_TRY = (
-    suggest(OWN, "backstay list near"),
-    suggest(OWN, "backstay kube get near pods -A"),
-    suggest(OWN, "backstay kube top near"),
+    suggest(OWN, "backstay list"),
+    suggest(OWN, "backstay kube get pods -A"),
+    suggest(OWN, "backstay kube top"),
 )
 
 

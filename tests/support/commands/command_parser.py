@@ -5,9 +5,11 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
+from pathlib import Path
 
 import click
 
+from backstay.cli.app import build_root
 from backstay.cli.command_groups import LazyGroup
 from backstay.cli.command_table import ALONE
 from backstay.cli.invocation import Invocation
@@ -33,3 +35,8 @@ def parse(root: LazyGroup, words: list[str], **environment: str) -> click.Contex
         ctx = found.make_context(name, rest, parent=ctx)
         command = found  # type: ignore[assignment]
     return ctx
+
+
+def parse_example(words: list[str]) -> click.Context:
+    """Parse a line of the help or the manual, as on a host with a backstay.toml."""
+    return parse(build_root(), words, BACKSTAY_CONFIG=str(Path(__file__).parents[2] / "data/one_repository.toml"))

@@ -137,6 +137,8 @@ def command(
                 ),
                 scratch, progress,
             )  # fmt: skip
+            if (named := repository[2].named) is not None:
+                what += f" in {named.entry.name}"
         else:
             unpacking = access.unpacking(progress, scratch, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
             if needs_choice(file):

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -17,6 +17,7 @@ from backstay.backups.restore.verify import NO_KEY, RepositoryVerification, stor
 from backstay.backups.restore.verify_archive import archive_findings
 from backstay.backups.restore.verify_levels import POINT_SEALED
 from backstay.cli.grammar import TextType
+from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.backups import say_other_clusters, say_shared_names
@@ -37,8 +38,12 @@ from backstay.repository.notes.verification_results import DRILLED, Fact, rank, 
 from backstay.repository.points.selection import choose_point
 from backstay.resolve.folders import is_folder
 from backstay.resolve.repositories import state_of
+from backstay.resolve.repository_names import Named
 from backstay.snapshot.verify import Level
 from backstay.text.plural import counted
+
+if TYPE_CHECKING:
+    from backstay.config.model import RepositoryEntry
 
 MEMBERS = click.IntRange(1, MOST_MEMBERS)
 _LEVELS = [*(str(level) for level in Level if level is not Level.NONE), DRILLED]
@@ -180,7 +185,7 @@ def verify_backups(
             unstored = store_fact(opened, state_of(call.access, opened), verified, level) if record else ""
     finally:
         progress.finish()
-    call.show(as_data(verified), lambda: as_text(verified, level, call.reporting))
+    _show(call, verified, level)
     failed = unstored not in ("", NO_KEY)
     if failed:
         call.reporting.warn(f"the result of the verification was not stored in the repository: {unstored}")
@@ -188,6 +193,33 @@ def verify_backups(
     if severity is Severity.ERROR:
         return ExitStatus.TAMPERED if catalogue.damage else ExitStatus.VERIFICATION_FAILED
     return ExitStatus.WARNINGS if failed or severity is Severity.WARNING else ExitStatus.OK
+
+
+def _show(call: RepositoryCall, verified: RepositoryVerification, level: str) -> None:
+    """Print the result. A person who has named no repository must not take it for that of all copies."""
+    named = call.access.named
+    unread = _other_copies(named, verified) if named is not None and implied_repository() else []
+
+    def text() -> str:
+        result = as_text(verified, level, call.reporting, implied_repository())
+        return "\n".join([result, *(wrapped_lines(_unread_text(entry)) for entry in unread)])
+
+    call.show({**as_data(verified), "repository": call.name, "not_read": [entry.name for entry in unread]}, text)
+
+
+def _other_copies(named: Named, verified: RepositoryVerification) -> list[RepositoryEntry]:
+    names = {point.manifest.cluster for point in verified.points}
+    clusters = [cluster for cluster in named.configuration.clusters.values() if cluster.name in names]
+    entries = {entry.name: entry for cluster in clusters for entry in cluster.repositories}
+    return [entry for name, entry in entries.items() if name != named.entry.name]
+
+
+def _unread_text(entry: RepositoryEntry) -> str:
+    from backstay.config.model import Form
+
+    if entry.form is Form.PLAIN:
+        return f"The plain files in {entry.name} were not read."
+    return f"{entry.name} was not read. To verify it, run `{suggest(OWN, 'backstay verify {}', entry.name)}`."
 
 
 def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subset: tuple[int, int] | None) -> int:
@@ -235,7 +267,7 @@ def as_data(verified: RepositoryVerification) -> dict[str, Plain]:
     }
 
 
-def as_text(verified: RepositoryVerification, wanted: str, reporting: Reporting) -> str:
+def as_text(verified: RepositoryVerification, wanted: str, reporting: Reporting, place: str = "") -> str:
     """The result for people, which ends with the verdict. A terminal gets only the backups and findings that add to the verdict."""
     points, found = verified.points, verified.all_findings
     if not reporting.shows_rows:
@@ -246,16 +278,18 @@ def as_text(verified: RepositoryVerification, wanted: str, reporting: Reporting)
     ]
     header = ("ID", Cell("TIME", "TIME (UTC)"), "CLUSTER", "REACHED")
     table = columns(header, rows, optional=("CLUSTER",)) if rows else ""
-    return "\n\n".join(filter(None, (table, findings_table(found), wrapped_lines(_verdict(verified, wanted)))))
+    return "\n\n".join(filter(None, (table, findings_table(found), wrapped_lines(_verdict(verified, wanted, place)))))
 
 
 def _adds_to_verdict(finding: Finding) -> bool:
     return finding.severity > Severity.NOTE and finding.code != POINT_SEALED.code
 
 
-def _verdict(verified: RepositoryVerification, wanted: str) -> str:
+def _verdict(verified: RepositoryVerification, wanted: str, place: str) -> str:
     points = verified.points
     which = f"the backup of {moment(points[0].manifest.time)}" if len(points) == 1 else counted(len(points), "backup")
+    if place:
+        which += f" in {place}"
 
     def part_of_them(count: int) -> str:
         return which if count == len(points) else f"{count} of {which}"

@@ -39,7 +39,7 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import Named
 
 IMPLIED_SOURCE = "backstay.implied_source"
-"""The key in `click.Context.meta` for the name of the repository that stands for a SOURCE which was left out."""
+"""The key in `click.Context.meta` for the name of the repository that stands for a SOURCE or REPO which was left out."""
 
 
 class RepositoryArgument(CompletedArgument):
@@ -59,7 +59,9 @@ class RepositoryArgument(CompletedArgument):
             words, arguments = [TypedOption(at, "--at", arguments[-1]), *words], arguments[:-1]
         if arguments or not (repositories := _repositories(ctx, words)):
             return words
-        return [_repository(ctx, words, repositories, or_first=self._takes_first).entry.name, *words]
+        name = _repository(ctx, words, repositories, or_first=self._takes_first).entry.name
+        ctx.meta[IMPLIED_SOURCE] = name
+        return [name, *words]
 
 
 class DestinationArgument(CompletedArgument):
@@ -110,6 +112,11 @@ class SourceArgument(CompletedArgument):
             return words
         name = ctx.meta[IMPLIED_SOURCE] = name_as_source(_repository(ctx, words, repositories))
         return [name, *words]
+
+
+def implied_repository() -> str:
+    """The name of the repository that the running command has chosen; empty if the user has named one."""
+    return str(click.get_current_context().meta.get(IMPLIED_SOURCE, ""))
 
 
 def source_argument(*, before_type: bool = False, before_command: bool = False) -> Callable[[CommandBody], CommandBody]:

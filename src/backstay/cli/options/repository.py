@@ -59,6 +59,11 @@ class RepositoryCall(Call):
         self.location = repository
         self.access = access
 
+    @property
+    def name(self) -> str:
+        """The repository as the user types it."""
+        return self.location if self.access.named is None else self.access.named.entry.name
+
     def opened(self, *, writes: bool = False, accepts_remains: bool = False) -> AbstractContextManager[Repository]:
         """Open the repository. It is read-only in a dry run, and for a command without --dry-run.
 

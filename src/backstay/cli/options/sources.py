@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from backstay.cli.grammar import Option
-from backstay.cli.options.backup_arguments import IMPLIED_SOURCE
+from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.packed_snapshots import adopt_log_parameter, source_wal_dir_parameter
 from backstay.cli.options.repository import repository_options
@@ -52,7 +52,7 @@ def _sources(
     dry_run: bool = False,
     plan_only: bool = False,
 ) -> Sources:
-    if implied := click.get_current_context().meta.get(IMPLIED_SOURCE):
+    if implied := implied_repository():
         _tell_implied(implied, given_reporting())
     return Sources(
         connection,

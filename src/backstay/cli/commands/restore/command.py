@@ -16,6 +16,7 @@ from backstay.backups.restore.restore import DataDirOptions, PointPlan, Restored
 from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.cli.commands.restore.companions import CompanionsRestore
 from backstay.cli.commands.restore.data_dir import DirectoryOptions, directory_options
+from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.time_zone import utc_remark
 from backstay.cli.output.backups import (
@@ -330,7 +331,8 @@ def as_text(restored: RestoredPoint, state: State, *, in_full: bool) -> str:
     """The result for people: one sentence, and what they must know to use it. `in_full` adds the proof and every change."""
     plan, directory_plan = restored.plan, restored.directory_plan
     target = plan.target if directory_plan is None else f"{plan.target}/"
-    sentence = f"Restored {state_name(state)} to {target}: {counted(restored.rebuilt.keys, 'key')}, verified."
+    origin = f" from {name}" if (name := implied_repository()) else ""
+    sentence = f"Restored {state_name(state)}{origin} to {target}: {counted(restored.rebuilt.keys, 'key')}, verified."
     parts = [paragraph(printable(sentence))]
     if in_full:
         parts.append(pairs(_details(restored, state)))
