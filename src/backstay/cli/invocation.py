@@ -6,6 +6,7 @@ variables only from this object, so that tests can set the variables.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -24,6 +25,8 @@ class Invocation:
 
 
 def current() -> Invocation:
-    """The invocation of the running command, or an empty `Invocation` if a test calls a command directly."""
-    found = click.get_current_context().find_object(Invocation)
-    return found if found is not None else Invocation()
+    """The invocation of the running command. A worker thread has no context of click, and gets the variables of the process."""
+    context = click.get_current_context(silent=True)
+    if context is None:
+        return Invocation(os.environ)
+    return context.find_object(Invocation) or Invocation()
