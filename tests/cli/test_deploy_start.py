@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from backstay.backups.deploy.deployment import Deployment
 from backstay.cli.app import run
 from backstay.host import systemd
 from backstay.runtime.machine import SANDBOX_VARIABLE
@@ -98,7 +99,7 @@ def test_a_first_backup_that_misses_one_repository_is_a_warning(host: Host) -> N
     printed = host.printed()
     assert "saved to 1 of 2 repositories" in printed
     assert "From now on, systemd makes the backups" in printed
-    assert "the first backup was made, but" in printed
+    assert "a backup was made, but" in printed
 
 
 def test_the_configuration_is_found_from_any_directory_and_another_one_is_not_replaced(
@@ -237,3 +238,24 @@ def test_the_metrics_are_a_setting_of_the_configuration(host: Host) -> None:
     file.write_text(file.read_text().replace(str(metrics), "/srv/exporter"))
     assert run(["deploy", "systemd"], host.environment) == 0
     assert "ReadWritePaths=-/srv/exporter" in host.printed()
+
+
+@pytest.mark.slow
+def test_status_tells_of_a_slow_or_removed_timer_until_the_next_deployment(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def status() -> str:
+        run(["status"], host.environment)
+        return host.printed()
+
+    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    host.run("run", "--now")
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(Deployment, "timer_minutes", 5)
+        host.run("deploy", "systemd", "--start")
+    assert "starts every 5 min, but should every 1 min" in status()
+    host.run("deploy", "systemd", "--remove")
+    assert "Next backup: this host's timer was removed" in status()
+    assert host.run("status")[0]["next_run"] is None
+    host.run("deploy", "systemd", "--start")
+    assert "deploy systemd" not in status()

@@ -1,4 +1,4 @@
-"""Writes the text of a first `backstay.toml`, and adds repositories to it. The caller checks the text before saving it."""
+"""Writes the text of a first `backstay.toml`, and edits it. The caller checks the text before saving it."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from backstay.config.toml_lines import end_of_last_string
+from backstay.config.toml_lines import end_of_last_string, span_of_value
 from backstay.policy.tiers import BUILT_IN, Tier
 
 OWN_TIER = "own"
@@ -47,6 +47,15 @@ def with_repository(text: str, cluster: str, name: str, location: str, identity:
     if "\r\n" in text:
         section = section.replace("\n", "\r\n")
     return f"{text[:end]}, {_text(name)}{text[end:]}{section}"
+
+
+def with_values(text: str, cluster: str, values: Mapping[str, str | Sequence[str]]) -> str:
+    """The configuration `text` with other `values` for existing settings of `cluster`. Raises `ValueError`."""
+    for key, value in values.items():
+        start, end = span_of_value(text, ("clusters", cluster, key))
+        written = _text(value) if isinstance(value, str) else _list(value)
+        text = f"{text[:start]}{written}{text[end:]}"
+    return text
 
 
 def _repository_lines(name: str, location: str, identity: str) -> Iterator[str]:

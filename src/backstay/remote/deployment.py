@@ -10,7 +10,7 @@ import os
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path, PurePosixPath
@@ -19,20 +19,20 @@ from backstay import errors
 from backstay.backups.agent.journal import RunJournal
 from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.signing_keys import admitted_writer, new_writer
-from backstay.backups.deploy.deployment import Deployment, deployment_name
-from backstay.backups.deploy.environment import needed_variables, save_variables
+from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.environment import needed_variables
 from backstay.backups.deploy.installed_options import UnitOptions, installed_options, with_installed
 from backstay.backups.deploy.systemd import systemd_units
 from backstay.backups.deploy.systemd_install import UNITS, changed_units, enabled_units, install, start
 from backstay.blobs.local import LocalStore
 from backstay.config.model import Cluster, Configuration, Form
 from backstay.config.parser import load, read
+from backstay.config.template import with_values
 from backstay.crypto.signatures import SEED_SIZE, SigningKey
 from backstay.durable import rewrite
 from backstay.etcd.client import Client
 from backstay.formats.break_kind import BreakKind
 from backstay.host import systemd
-from backstay.host.discovery import systemd_syntax
 from backstay.remote.hosts import Hosts
 from backstay.remote.session import Session
 from backstay.remote.ssh import RemoteHost
@@ -46,8 +46,10 @@ from backstay.repository.trust.update import put_trust
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import resolve
 from backstay.resolve.deployments import deployment_from
+from backstay.resolve.own_connection import missing_files, own_connection
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
 from backstay.resolve.repository_names import connection_to, named_cluster
+from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime import machine
 from backstay.runtime.child_processes import program_of
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
@@ -70,6 +72,8 @@ class HostPlan:
     """What has to change on a host. `admit` has the public root keys of each repository that does not trust it yet."""
 
     cluster_id: int
+    endpoints: tuple[str, ...]
+    certificate: Path | None
     files: tuple[str, ...]
     admit: Mapping[str, tuple[str, ...]]
     key_services: tuple[str, ...]
@@ -205,7 +209,7 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
     """Check that this host can read etcd and the repositories, and find what has to change."""
     local = _Installation(session, setup)
     _systemd(local.root)
-    if local.text != setup.configuration:
+    if local.keeps_own_file:
         session.warn(
             f"{SYSTEM_CONFIGURATION} stays as it is, because this host has other certificates, or further clusters"
         )
@@ -221,9 +225,18 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
     with Client(reach(connection, root=local.root).options) as client:
         cluster_id = client.maintenance.status().header.cluster_id
     files = [f"/{UNITS}/{name}" for name in changed_units(local.units(session), local.root / UNITS, local.state)]
+    if local.variables != local.variables_file.read():
+        files.insert(0, str(SYSTEM_CONFIGURATION.with_name(local.variables_file.path.name)))
     if local.text != local.old_text:
         files.insert(0, str(SYSTEM_CONFIGURATION))
-    return HostPlan(cluster_id=cluster_id, files=tuple(files), admit=admit, key_services=tuple(sorted(key_services)))
+    return HostPlan(
+        cluster_id=cluster_id,
+        endpoints=local.cluster.endpoints,
+        certificate=local.cluster.cert,
+        files=tuple(files),
+        admit=admit,
+        key_services=tuple(sorted(key_services)),
+    )
 
 
 def create_key(session: Session, setup: Setup, name: str) -> SigningRequest:
@@ -266,7 +279,7 @@ def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
         if local.old_text is not None:
             rewrite(session.disk, local.file.with_suffix(".toml.previous"), local.old_text.encode(), mode=0o600)
         rewrite(session.disk, local.file, local.text.encode())
-    save_variables(deployment, setup.variables, local.variables_file, session)
+    local.variables_file.deploy(needed_variables(deployment, setup.variables), session)
     units = local.units(SilentReporter())
     replaced = install(units, local.root / UNITS, local.state, session.disk)
     if plan.changes_anything:
@@ -285,13 +298,13 @@ class _Installation:
         self.root = host_root(session.environment)
         self.file = self.root / SYSTEM_CONFIGURATION.relative_to("/")
         self.old_text = decode_text(self.file.read_bytes()) if self.file.exists() else None
-        self.text = self._choose_text()
+        adapted = self._adapted_text()
+        self.keeps_own_file = adapted is None
+        self.text = adapted or self.old_text or ""
         configuration, self.cluster = _parse(self.text, setup.cluster)
         self._configuration = configuration
-        self.variables_file = self.file.with_name(f"{deployment_name(self.cluster.name)}.env")
-        self.variables = setup.variables
-        if self.variables_file.exists():  # it stays, so the units will have these
-            self.variables = systemd_syntax.variables(self.variables_file.read_bytes())
+        self.variables_file = VariablesFile(self.root, self.cluster.name)
+        self.variables = self.variables_file.after_deploying(setup.variables)
         self.access = Access.from_arguments((), {**session.environment, **self.variables}).of(configuration)
         self.state = self.access.state_directory
 
@@ -318,21 +331,25 @@ class _Installation:
                 next_step="all hosts need the same repositories: mount the share at the same path, or use a bucket",
             ) from problem
 
-    def _choose_text(self) -> str:
-        new, cluster = _parse(self._setup.configuration, self._setup.cluster)
-        missing = [
-            file for file in (cluster.cacert, cluster.cert, cluster.key) if file is not None and not file.exists()
-        ]
-        if self.old_text is not None and (missing or load(self.file).clusters.keys() - new.clusters.keys()):
-            _parse(self.old_text, cluster.name)
-            return self.old_text
-        if missing:
+    def _adapted_text(self) -> str | None:
+        """The given backstay.toml, with the certificates of this host. None if the host must keep its own file."""
+        text = self._setup.configuration
+        new, cluster = _parse(text, self._setup.cluster)
+        installed = load(self.file).clusters if self.old_text is not None else {}
+        if installed.keys() - new.clusters.keys():
+            return None
+        for each in new.clusters.values():
+            with suppress(ValueError):  # an inline table cannot be edited, so its files stay missing
+                text = with_values(text, each.name, own_connection(each, installed.get(each.name), self.root))
+        missing = missing_files(_parse(text, cluster.name)[1])
+        if missing and not installed:
             raise errors.HOSTS_DIFFER.error(
                 f"backstay.toml names {missing[0]}, which this host does not have",
+                why="backstay has found no other certificate for this etcd there",
                 next_step=f"give this host its own {SYSTEM_CONFIGURATION}, with its endpoint and certificates, and run the "
                 "command again",
             )
-        return self._setup.configuration
+        return None if missing else text
 
 
 def _systemd(root: Path) -> systemd.Systemd:

@@ -16,6 +16,7 @@ from backstay.config.parser import load
 from backstay.durable.mounts import share_mount_points
 from backstay.resolve import repositories
 from backstay.resolve.repository_names import named_cluster
+from backstay.runtime import machine
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.text.encoding import decode_text
 
@@ -33,11 +34,17 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str, default
 
 
 def deployment_from(
-    configuration: Configuration, chosen: Cluster, text: str, *, state: str, metrics: str, default_state: Path
+    configuration: Configuration,
+    chosen: Cluster,
+    text: str = "",
+    *,
+    state: str = "",
+    metrics: str = "",
+    default_state: Path | None = None,
 ) -> Deployment:
     """The deployment of a cluster of the `configuration` with this `text`. Raises `USAGE`."""
     promise = promise_of(chosen)
-    state = state or str(configuration.state_dir or default_state)
+    state = state or str(configuration.state_dir or default_state or machine.system_state())
     configured_metrics = PurePosixPath(configuration.metrics_dir) if configuration.metrics_dir else None
     rpo, schedule = chosen.tier.rpo.length, chosen.tier.schedule
     # A run that hangs must not delay the next run beyond the RPO.

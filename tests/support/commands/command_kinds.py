@@ -61,7 +61,9 @@ _DOCUMENTED = (
 _KINDS = {OWN: (r"backstay",), READ_ONLY: _READING, ROUTINE: (*_SERVICES, *_INSTALLATIONS, *_DOCUMENTED)}
 
 _SEPARATOR = re.compile(r"&&|\|\|?|;|\$\((?!date )")
-_WRAPPERS = re.compile(r"(\s|'|sudo( -E)? |env |\w+=\S* |ssh [^-\s]\S* (?=\S)|do |done$|for \w+ in .*)*")
+_WRAPPERS = re.compile(
+    r"(\s|'|sudo( -E| --preserve-env=\S+)? |env |\w+=\S* |ssh [^-\s]\S* (?=\S)|do |done$|for \w+ in .*)*"
+)
 _REDIRECTION = re.compile(r"(?<!>)>(?![>&])|>>")
 
 

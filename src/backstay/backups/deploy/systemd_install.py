@@ -144,6 +144,8 @@ def remove(removal: Removal, state: Path, systemd: Systemd, disk: Disk) -> None:
     """Carry out `removal`. A backup that is being made finishes. Raises `HOST_REFUSED`."""
     if removal.disabled:
         systemd.disable(removal.disabled)
+    for unit in set(removal.disabled) - {file.name for file in removal.files}:  # the package keeps its file
+        rewrite(disk, StateDirectory(state).removed_units / unit, b"", mode=_MODE)
     for file in removal.files:
         rewrite(disk, StateDirectory(state).removed_units / file.name, file.read_bytes(), mode=_MODE)
         file.unlink()

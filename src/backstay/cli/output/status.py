@@ -30,6 +30,7 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.history.events import Event, joined, one_per_event
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.resolve.status.keys_on_host import KEYS_ON_HOST
+from backstay.resolve.status.timer import TIMER_REMOVED, TIMER_SLOW
 from backstay.text.plural import counted
 from backstay.text.times import age_text
 from backstay.text.values import span_text
@@ -189,12 +190,21 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     if store_keys := sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys}):
         yield "Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"
     if cluster.promised is not None:
-        start = "as soon as `backstay run` starts" if cluster.next_start is None else moment(cluster.next_start)
-        yield "Next backup", "a backup is being made now" if cluster.is_running else start
+        yield "Next backup", _next_backup(cluster)
+    for note in (finding for finding in cluster.findings if finding.code == TIMER_SLOW.code):
+        yield "Timer", f"{note.evidence}; {note.remedy}"
     if cluster.etcd is not None:
         yield "etcd", cluster.etcd.summary(cluster.now)
     if cluster.has_alert is False and cluster.retired is None:
         yield "Alerts", NO_ALERT
+
+
+def _next_backup(cluster: ClusterStatus) -> str:
+    if cluster.is_running:
+        return "a backup is being made now"
+    if removed := next((note for note in cluster.findings if note.code == TIMER_REMOVED.code), None):
+        return f"this host's timer was removed; {removed.remedy}"
+    return "as soon as `backstay run` starts" if cluster.next_start is None else moment(cluster.next_start)
 
 
 def _at_risk(cluster: ClusterStatus) -> str:

@@ -42,6 +42,7 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.status.keys_on_host import keys_on_host
 from backstay.resolve.status.rebuilt_host import unstarted_backups
+from backstay.resolve.status.timer import TIMER_REMOVED, timer_note
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.telemetry import Reporter
@@ -126,7 +127,8 @@ def cluster_status(
     elif newest is not None:
         next_start = newest + promise.interval if promise.schedule is None else promise.schedule.after(newest)
     unstarted = [] if is_own_run else unstarted_backups(cluster, wiring.access, newest, promise.interval)
-    if unstarted:
+    timer = None if is_own_run else timer_note(cluster, wiring.access, newest, promise.interval)
+    if unstarted or (timer is not None and timer.code == TIMER_REMOVED.code):
         next_start = None
     is_running = not is_own_run and journal.is_running
     host = HostState(
@@ -140,6 +142,7 @@ def cluster_status(
     receivers = list(_receivers(wiring.access))
     return replace(
         status,
+        findings=status.findings if timer is None else (*status.findings, timer),
         config=wiring.config,
         etcd=etcd if status.retired is None else None,
         has_alert=bool(receivers) if wiring.access.configuration is not None else None,

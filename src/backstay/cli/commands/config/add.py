@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import os
 import socket
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from backstay import errors
 from backstay.backups.create.init import Founded, InitOptions
-from backstay.backups.deploy.deployment import deployment_name
 from backstay.cli.commands.config.init import named_locations, next_commands, tell_shared_disk
 from backstay.cli.commands.init import single_writer_option
 from backstay.cli.context import Call, own_command
@@ -25,6 +25,7 @@ from backstay.resolve.configured_keys import existing_recipients
 from backstay.resolve.new_repository import make_repository
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.timer_credentials import TimerCredentials
 from backstay.text.encoding import decode_text
 
 _BY_HAND = "add the repository to the file yourself, and create it with `backstay init NAME --recovery-kit FILE`"
@@ -58,6 +59,7 @@ def command(call: Call, *, config: str, target: str, cluster: str, keys: Path | 
 
     The keys of the cluster's first repository, such as operator.key, open the new one too. They need not be on this host.
     Only the recovery kit is new. Run the command on a host that makes the backups.
+    The credentials of the storage are saved for the timer, in /etc/backstay/backstay-CLUSTER.env.
     """
     given_file = chosen_file(config)
     file = given_file.resolve()
@@ -93,15 +95,17 @@ def command(call: Call, *, config: str, target: str, cluster: str, keys: Path | 
         options = InitOptions(
             writer_label=socket.gethostname() or "this host", inherited=recipients, single_writer=single_writer
         )
+        access = replace(access, environment=access.unit_environment(chosen.name))
+        extended = read(text.encode()).require(str(file))
+        credentials = TimerCredentials(file, extended, extended.clusters[chosen.name], access)
+        if (conflict := credentials.conflict()) is not None:
+            raise conflict
         make_repository(location, options, access, call.reporting, save_kit)
+        credentials.save(call.reporting)  # first, because the timer uses the new repository at once
         rewrite(LocalDisk(), file, text.encode())
         tell_shared_disk({name: location}, host_root(call.environment), call.reporting)
-        if "://" in location:
-            call.reporting.note(
-                f"if /etc/backstay/{deployment_name(chosen.name)}.env exists, add this storage's credentials to it"
-            )
         rows.append(("Move away", f"{kit} is for emergencies: print it and lock it away"))
-        ending = "\n  ".join(["Next:", *next_commands(given_file, chosen.name)])
+        ending = "\n  ".join(["Next:", *next_commands(given_file, chosen.name, credentials.unsaved)])
     result = {
         "file": str(file),
         "name": name,

@@ -45,6 +45,7 @@ from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
+from backstay.resolve.timer_credentials import TimerCredentials
 from backstay.runtime import machine, native
 from backstay.text.time_zones import local_zone_name
 
@@ -162,6 +163,7 @@ def command(
     The command also writes operator.key, and a recovery kit for each repository. These files decrypt the backups, so move them off
     this host; the daily drill works without them. The command overwrites no file. Without --to, it asks questions on the terminal.
     With --alert, it sends a test message. A repetition with the same options changes nothing.
+    The credentials of the storages are saved for the timer, in /etc/backstay/backstay-CLUSTER.env.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """
@@ -193,7 +195,11 @@ def command(
     access = Access.from_arguments((), environment)
     settings = replace(settings, metrics_dir=os.path.abspath(metrics_dir) if metrics_dir else "")
     text = text_of(replace(settings, receivers=receivers, state_directory=access.personal_state, changes=changes))
-    chosen = read(text.encode()).require(str(file)).clusters[settings.cluster].tier
+    configuration = read(text.encode()).require(str(file))
+    chosen = configuration.clusters[settings.cluster].tier
+    password = {"BACKSTAY_PASSWORD": connection.password} if connection.password else {}
+    with_password = replace(access, environment={**environment, **password})
+    credentials = TimerCredentials(file, configuration, configuration.clusters[settings.cluster], with_password)
     if file.exists():
         publics = (public for _, public in recipients)
         if file.read_bytes() != text.encode() or not has_repositories(repositories.values(), publics, access):
@@ -219,11 +225,14 @@ def command(
         ):  # any other missing directory may be a typing error, or a disk that is not mounted
             with translated(file):
                 file.parent.mkdir(exist_ok=True)
+        if (conflict := credentials.conflict()) is not None:
+            call.reporting.warn(f"{conflict}; {conflict.next_step}")
         undeletable = make_repositories(
             repositories, kept, access, call.reporting, recipients=recipients, single_writer=single_writer
         )
         tell_shared_disk(repositories, host_root(environment), call.reporting)
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
+        credentials.save(call.reporting)
         for receiver in receivers:
             send_test(read_receiver(receiver), cluster or _CLUSTER, access, call.reporting)
     is_manual = not call.dry_run and remember_start(reached.options, environment, os.path.realpath(file))
@@ -232,7 +241,7 @@ def command(
         call.reporting.note(
             f"{file} does not contain the password of {settings.user}. Keep it in the variable BACKSTAY_PASSWORD"
         )
-    elif settings.user:
+    elif settings.user and (credentials.unsaved or not password):
         call.reporting.note(
             f"{file} does not contain the password of {settings.user}. Put it in the variable BACKSTAY_PASSWORD for the next "
             "command (`sudo` keeps it with --preserve-env=BACKSTAY_PASSWORD); `deploy systemd` saves it for all later backups"
@@ -253,7 +262,7 @@ def command(
             chosen,
             repositories,
             kept,
-            next_commands(file, cluster or _CLUSTER, needs_no_root=needs_no_root),
+            next_commands(file, cluster or _CLUSTER, credentials.unsaved, needs_no_root=needs_no_root),
             dry_run=call.dry_run,
             now=call.now(),
             undeletable=undeletable,
@@ -430,8 +439,13 @@ def as_text(
     return f"{pairs(rows)}\n\nThese keys must leave this host:\n{bullets(away)}\n\nNext:\n{commands}"
 
 
-def next_commands(file: Path, cluster: str, *, needs_no_root: bool = False) -> tuple[Command, ...]:
-    """The command that makes all backups from now on: by systemd, or by itself without systemd or root."""
+def next_commands(
+    file: Path, cluster: str, variables: Sequence[str], *, needs_no_root: bool = False
+) -> tuple[Command, ...]:
+    """The command that makes all backups from now on: by systemd, or by itself without systemd or root.
+
+    It needs the `variables` of this shell.
+    """
     config = options("--config", [] if file in (Path(NAME), machine.system_configuration()) else [file])
     if needs_no_root:
         return (suggest(OWN, "backstay run{}", config, note="keep it running; --now makes just one backup"),)
@@ -441,4 +455,7 @@ def next_commands(file: Path, cluster: str, *, needs_no_root: bool = False) -> t
             return (suggest(OWN, "sudo backstay run --cluster {}{}", cluster, config, note=note),)
         return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
     note = "back up now, and then on schedule"
+    if variables:
+        names = ",".join(variables)
+        return (suggest(OWN, "sudo --preserve-env={} backstay deploy systemd --start{}", names, config, note=note),)
     return (suggest(OWN, "sudo backstay deploy systemd --start{}", config, note=note),)

@@ -108,7 +108,7 @@ def systemd(
     """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
 
     The credentials for storages and Vault come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this
-    file does not exist, --start writes it from the variables of this shell. If backstay.toml sets `archive` for the cluster,
+    file lacks credentials that this shell has, --start adds them. If backstay.toml sets `archive` for the cluster,
     a second service stores every change.
 
     If /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration, so that every command finds

@@ -17,10 +17,14 @@ from backstay.config.parser import load
 from backstay.crypto.signatures import SigningKey, read_signing_key
 from backstay.errors import ExitStatus
 from backstay.host.commands import run_command
+from backstay.host.discovery import systemd_syntax
 from backstay.https.loopback import is_loopback
 from backstay.remote.deployment import HostPlan, Setup, Started, deploy_host, plan_hosts
+from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import read_root_key
 from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.saved_credentials import merge_variables, with_saved_variables
+from backstay.resolve.unit_variables import VariablesFile
 from backstay.text.encoding import decode_text
 
 
@@ -42,7 +46,7 @@ def start_hosts(
     beside = (file.resolve().with_name(f"recovery-{name}.txt") for name in chosen.places)
     kits = [*map(read_root_key, kit_files), *map(_read_kit, filter(Path.exists, beside))]
     setup = Setup(configuration=decode_text(file.read_bytes()), cluster=chosen.name, metrics_dir=metrics_dir)
-    _warn_of_single_member(chosen, call)
+    variables = _with_saved_credentials(chosen, call.environment)
     started: dict[str, Started] = {}
     with ExitStack() as stack:
         progress = call.reporting.watch()
@@ -50,10 +54,11 @@ def start_hosts(
         hosts = stack.enter_context(connected_hosts(call, host_names, progress))
         if hosts.unreachable:
             raise next(iter(hosts.unreachable.values()))
-        plans = plan_hosts(hosts, setup, kits, call.environment)
+        plans = plan_hosts(hosts, setup, kits, variables)
+        _warn_of_single_member(plans, call)
         if not call.dry_run:
             for name in hosts.names:
-                started[name] = deploy_host(hosts[name], plans[name], setup, kits, call.environment, call.now())
+                started[name] = deploy_host(hosts[name], plans[name], setup, kits, variables, call.now())
     call.show(
         {
             "changed": bool(started) and any(plan.changes_anything for plan in plans.values()),
@@ -67,32 +72,49 @@ def start_hosts(
                 for name, plan in plans.items()
             ],
         },
-        lambda: _text(plans, started),
+        lambda: _text(chosen, plans, started),
     )
     return ExitStatus.WARNINGS if any(result.has_warnings for result in started.values()) else ExitStatus.OK
 
 
 def _read_kit(file: Path) -> SigningKey:
-    """The root key in a kit of `config init`. That command runs with sudo, and this one without, so the kit may be root's."""
-    if not os.access(file, os.R_OK):
-        read = run_command(["sudo", "cat", "--", str(file)], variables=("SUDO_ASKPASS",), timeout=None)
-        if read.returncode == 0:
-            return read_signing_key(read.stdout, str(file))
-    return read_root_key(file)
+    """The root key in a kit of `config init`."""
+    text = _read_with_sudo(file)
+    return read_root_key(file) if text is None else read_signing_key(text, str(file))
 
 
-def _warn_of_single_member(cluster: Cluster, call: Call) -> None:
-    addresses = {urlsplit(f"//{url.rpartition('://')[2]}").hostname or "localhost" for url in cluster.endpoints}
+def _with_saved_credentials(cluster: Cluster, environment: Mapping[str, str]) -> Mapping[str, str]:
+    """`environment`, completed by what `config init` and `config add` have saved on this machine."""
+    file = VariablesFile(host_root(environment), cluster.name).path
+    text = _read_with_sudo(file)
+    if text is None:
+        return with_saved_variables(environment, [file])
+    return merge_variables(environment, systemd_syntax.variables(text.encode()))
+
+
+def _read_with_sudo(file: Path) -> str | None:
+    """The text of a file of root, because `config init` runs with sudo, and this command without. None for any other file."""
+    if not os.path.exists(file) or os.access(file, os.R_OK):
+        return None
+    read = run_command(["sudo", "cat", "--", str(file)], variables=("SUDO_ASKPASS",), timeout=None)
+    return read.stdout if read.returncode == 0 else None
+
+
+def _warn_of_single_member(plans: Mapping[str, HostPlan], call: Call) -> None:
+    urls = (url for plan in plans.values() for url in plan.endpoints)
+    addresses = {urlsplit(f"//{url.rpartition('://')[2]}").hostname or "localhost" for url in urls}
     if len(addresses) == 1 and not is_loopback(address := addresses.pop()):
         call.reporting.warn(
             f"all hosts read etcd at {address}, so the backups stop if that address fails; list every member in `endpoints`"
         )
 
 
-def _text(plans: Mapping[str, HostPlan], started: Mapping[str, Started]) -> str:
+def _text(cluster: Cluster, plans: Mapping[str, HostPlan], started: Mapping[str, Started]) -> str:
     lines = []
     for name, plan in plans.items():
         lines.append(f"{name}:" if plan.changes_anything else f"{name}: is up to date")
+        if plan.certificate not in (None, cluster.cert):
+            lines.append(f"  uses its own certificate {plan.certificate}")
         if plan.admit:
             lines.append(f"  {'admitted' if started else 'would be admitted'} to {', '.join(plan.admit)}")
         lines += [f"  {'wrote' if started else 'would write'} {file}" for file in plan.files]

@@ -10,7 +10,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.journal import RunJournal
 from backstay.backups.deploy.deployment import Deployment
-from backstay.backups.deploy.environment import save_variables
+from backstay.backups.deploy.environment import needed_variables
 from backstay.backups.deploy.systemd_install import UNITS, enabled_units, install, link_configuration, start
 from backstay.cli.context import Call
 from backstay.cli.output.line_wrap import wrapped_lines
@@ -19,6 +19,7 @@ from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice
 from backstay.host import systemd
 from backstay.resolve.clusters import host_root
+from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 
 
@@ -45,13 +46,13 @@ def start_units(
     root = host_root(call.environment)
     unit_dir = directory or root / UNITS
     replaced = install(units, unit_dir, Path(deployment.state), LocalDisk())
-    save_variables(deployment, call.environment, root / f"etc/backstay/{deployment.name}.env", call.reporting)
+    VariablesFile(root, deployment.cluster).deploy(needed_variables(deployment, call.environment), call.reporting)
     link_configuration(config, root / SYSTEM_CONFIGURATION.relative_to("/"), call.reporting)
     with call.reporting.waiting("waiting for the end of an active backup"):
         RunJournal(Path(deployment.state), deployment.cluster, LocalDisk()).request()
     enabled = enabled_units(units)
     printed, has_warnings = start(f"{deployment.name}.service", enabled, manager, replaced)
-    lines = [*printed, ""] if has_warnings or call.reporting.shows_rows else ["The first backup is made."]
+    lines = [*printed, ""] if has_warnings or call.reporting.shows_rows else ["The service has made a backup."]
     call.show(
         {"directory": str(unit_dir), "units": list(units), "enabled": enabled, "output": list(printed)},
         lambda: wrapped_lines("\n".join((*lines, f"From now on, systemd makes the backups: {', '.join(enabled)}"))),
@@ -59,7 +60,7 @@ def start_units(
     if has_warnings:
         call.reporting.warn(
             advice(
-                "the first backup was made, but it has a warning, or did not reach every repository; `backstay status` has the "
+                "a backup was made, but it has a warning, or did not reach every repository; `backstay status` has the "
                 "details"
             )
         )

@@ -17,6 +17,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.formats.startup_check",
     "backstay.formats.wal.reader",
     "backstay.resolve.status.keys_on_host",
+    "backstay.resolve.status.timer",
     "backstay.snapshot.consistency",
     "backstay.snapshot.contents",
     "backstay.snapshot.opened.data_directory",

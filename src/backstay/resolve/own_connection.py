@@ -1,0 +1,54 @@
+"""The settings with which this host reaches etcd, if its backstay.toml was written on another host of the cluster.
+
+kubespray and OpenShift name the certificates of a host after that host.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.config.model import Cluster
+from backstay.resolve.clusters import reach
+from backstay.resolve.connection_options import resolve
+
+
+def missing_files(cluster: Cluster) -> list[Path]:
+    """The certificates and keys of `cluster` that this host does not have."""
+    return [file for file in (cluster.cacert, cluster.cert, cluster.key) if file is not None and not file.exists()]
+
+
+def own_connection(cluster: Cluster, installed: Cluster | None, root: Path) -> dict[str, str | Sequence[str]]:
+    """The settings that replace those of `cluster` here; empty if none are needed, or none were found.
+
+    The `installed` ones come first, because a person may have chosen them. A single endpoint belongs to the other host too.
+    """
+    missing = missing_files(cluster)
+    if not missing:
+        return {}
+    own = installed if installed is not None and not missing_files(installed) else _discovered(cluster, root)
+    if own is None:
+        return {}
+    files = {"cacert": own.cacert} if cluster.cacert in missing else {}
+    if cluster.cert in missing or cluster.key in missing:
+        files |= {"cert": own.cert, "key": own.key}
+    settings: dict[str, str | Sequence[str]] = {key: str(file) for key, file in files.items() if file is not None}
+    if len(cluster.endpoints) == 1:
+        settings["endpoints"] = own.endpoints
+    return settings
+
+
+def _discovered(cluster: Cluster, root: Path) -> Cluster | None:
+    """`cluster` with the address and the certificates of this host's etcd, if the endpoints belong to that etcd's cluster."""
+    etcd = reach(replace(resolve({}, {}), endpoints=cluster.endpoints), root=root).installation
+    if etcd is None:
+        return None
+    found = etcd.credentials
+    return replace(
+        cluster,
+        endpoints=cluster.endpoints if etcd.data_dir is None else (etcd.lasting_url or etcd.endpoint,),
+        cacert=Path(found.cacert) if found.cacert else None,
+        cert=Path(found.cert),
+        key=Path(found.key),
+    )

@@ -1,0 +1,76 @@
+"""Notes that the systemd timer of this host was removed, or is slower than the one that `deploy` would write today."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from backstay.backups.deploy.deployment import deployment_name
+from backstay.backups.deploy.systemd_install import UNITS
+from backstay.config.model import Cluster
+from backstay.durable.state_directory import StateDirectory
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, advice, suggest
+from backstay.resolve.repositories import Access
+
+TIMER_REMOVED = declare(
+    "timer-removed",
+    Severity.NOTE,
+    "The timer of this host was removed. Unless something else starts the runs, no further backup is made.",
+    "to make backups again, run `sudo backstay deploy systemd --start`",
+)
+TIMER_SLOW = declare(
+    "timer-slow",
+    Severity.NOTE,
+    "The timer of this host was written by an earlier release, or for other settings, and starts the runs too rarely. "
+    "Backups may be late, and etcd may forget a deleted namespace before a run saves it.",
+    "run `sudo backstay deploy systemd --start`",
+)
+_PERIOD = re.compile(r"^OnCalendar=\*-\*-\* \*:0/(\d+):00$", re.MULTILINE)
+
+
+def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> Finding | None:
+    """Cron or another host may have taken over. So a removal is no news if the `newest` backup is a whole `interval` later."""
+    own = access.root / UNITS / f"{deployment_name(cluster.name)}.timer"
+    packaged = own.parent / f"timers.target.wants/backstay@{cluster.name}.timer"
+    if os.path.lexists(packaged):
+        return None
+    if os.path.exists(own):
+        return _slowness(own, cluster, access)
+    traces = (StateDirectory(access.state_directory).removed_units / timer.name for timer in (own, packaged))
+    times = [datetime.fromtimestamp(trace.stat().st_mtime, UTC) for trace in traces if os.path.exists(trace)]
+    if not times or (newest is not None and newest > max(times) + interval):
+        return None
+    remedy = advice("to install it again, {}", _deploy_again(cluster, access))
+    return TIMER_REMOVED.at("this host", "its timer was removed", remedy=remedy)
+
+
+def _slowness(timer: Path, cluster: Cluster, access: Access) -> Finding | None:
+    from backstay.resolve.deployments import deployment_from
+
+    installed = _minutes_of(timer)
+    if installed is None or access.configuration is None:
+        return None
+    wanted = deployment_from(access.configuration, cluster).timer_minutes
+    if installed <= wanted:
+        return None
+    evidence = f"starts every {installed} min, but should every {wanted} min"
+    return TIMER_SLOW.at(timer.name, evidence, remedy=_deploy_again(cluster, access))
+
+
+def _minutes_of(timer: Path) -> int | None:
+    """The period of a timer that is slower than a minute. None if a person has given it a calendar of their own."""
+    with suppress(OSError, ValueError):
+        if (found := _PERIOD.search(timer.read_text(encoding="utf-8"))) and not os.path.exists(f"{timer}.d"):
+            return int(found[1])
+    return None
+
+
+def _deploy_again(cluster: Cluster, access: Access) -> str:
+    has_several = access.configuration is not None and len(access.configuration.clusters) > 1
+    if has_several:
+        return advice("run `{}`", suggest(OWN, "sudo backstay deploy systemd {} --start", cluster.name))
+    return advice("run `sudo backstay deploy systemd --start`")

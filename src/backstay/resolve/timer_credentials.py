@@ -1,0 +1,80 @@
+"""Hands the credentials with which `config init` and `config add` have reached the storages over to the timer."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.deploy.environment import needed_variables, storage_variables
+from backstay.backups.deploy.installed_options import installed_options
+from backstay.backups.deploy.systemd_install import UNITS
+from backstay.blobs.location import parse_location
+from backstay.config.model import Cluster, Configuration
+from backstay.resolve.deployments import deployment_from
+from backstay.resolve.repositories import Access, opened_store
+from backstay.resolve.saved_credentials import CREDENTIALS
+from backstay.resolve.unit_variables import VariablesFile
+from backstay.telemetry import Reporter
+
+
+class TimerCredentials:
+    """The variables of this command that the timer of `cluster` needs. `configuration` is the new content of `config`."""
+
+    def __init__(self, config: Path, configuration: Configuration, cluster: Cluster, access: Access) -> None:
+        self._cluster = cluster
+        self._access = access
+        deployment = deployment_from(configuration, cluster)
+        self._given = needed_variables(deployment, access.environment)
+        self._file = VariablesFile(access.root, cluster.name)
+        in_use = installed_options(cluster.name, access.root / UNITS).config or config
+        is_own = os.path.realpath(in_use) == os.path.realpath(config)  # a trial must not change the real backups
+        self._may_save = bool(self._given) and is_own and self._file.is_writable
+
+    @property
+    def unsaved(self) -> tuple[str, ...]:
+        """The variables that the next command must pass through sudo, because this one cannot save them."""
+        return () if self._may_save else tuple(self._given)
+
+    def conflict(self) -> errors.BackstayError | None:
+        """The error for a storage that works with this shell's variables or with the saved ones, but not with the result."""
+        if not self._may_save:
+            return None
+        saved = self._file.read()
+        future = self._file.after_extending(self._given)
+        for name, location in self._cluster.places.items():
+            scheme = parse_location(location).scheme
+            others = [variables for variables in (self._given, saved) if _has_other_login(scheme, variables, future)]
+            if others and not self._reaches(location, future) and any(self._reaches(location, one) for one in others):
+                return errors.STORAGE_DENIED.error(
+                    f"the scheduled backups could not reach {name}",
+                    where=str(self._file.path),
+                    why=f"they use this file for every {scheme}:// repository, and this shell has other settings",
+                    next_step="write a key into the file that all these repositories accept, or give the saved key access. "
+                    "An endpoint or a region belongs in the location, as in `s3://BUCKET?endpoint=URL`",
+                )
+        return None
+
+    def save(self, reporter: Reporter) -> None:
+        """Save them if this user may, and tell where they are."""
+        if not self._may_save:
+            return
+        if self._file.after_extending(self._given) == self._file.read():
+            reporter.note(f"the backups use the credentials that are already in {self._file.path}")
+        self._file.extend(self._given, reporter)
+
+    def _reaches(self, location: str, variables: Mapping[str, str]) -> bool:
+        unrelated = {name: text for name, text in self._access.environment.items() if name not in self._given}
+        try:
+            with opened_store(location, replace(self._access, environment={**unrelated, **variables})) as store:
+                store.list("trust/")
+        except errors.BackstayError:
+            return False
+        return True
+
+
+def _has_other_login(scheme: str, variables: Mapping[str, str], future: Mapping[str, str]) -> bool:
+    has_login = any(map(variables.get, CREDENTIALS.get(scheme, ())))
+    return has_login and storage_variables(scheme, variables) != storage_variables(scheme, future)

@@ -1,0 +1,141 @@
+"""Saves the variables of the user's shell for the units, in /etc/backstay/backstay-CLUSTER.env.
+
+The file gains the credentials that it lacks, but keeps the saved ones: the shell may have a person's own key, with more rights.
+The one exception is a file that `config init` has written and nobody has edited. People create a repository with their own key, and
+then deploy with that of the host, so the first `deploy` has the last word.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import Mapping
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.deploy.deployment import deployment_name
+from backstay.backups.deploy.environment import TEMPORARY, environment_file, storage_variables
+from backstay.durable import LocalDisk, rewrite
+from backstay.host.discovery import systemd_syntax
+from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
+from backstay.resolve.saved_credentials import CREDENTIALS, merge_variables
+from backstay.telemetry import Reporter
+from backstay.text.encoding import decode_text, marked_encoding
+
+_LOGINS = ("BACKSTAY_PASSWORD", "BACKSTAY_SMTP_USER", "BACKSTAY_SMTP_PASSWORD")
+_MODE = 0o600
+
+
+class VariablesFile:
+    """The `EnvironmentFile=` of a cluster's units, on the host at `root`. It need not exist."""
+
+    def __init__(self, root: Path, cluster: str) -> None:
+        self.path = root / f"etc/backstay/{deployment_name(cluster)}.env"
+        self._initial_digest = self.path.with_suffix(".initial")
+
+    @property
+    def is_writable(self) -> bool:
+        nearest = next(path for path in (self.path, *self.path.parents) if os.path.exists(path))
+        return os.access(nearest, os.R_OK | os.W_OK)
+
+    def read(self) -> dict[str, str]:
+        """The saved variables. Raises `USAGE`."""
+        if not self.path.exists():
+            return {}
+        _check_variables(self.path)
+        return systemd_syntax.variables(self.path.read_bytes())
+
+    def after_extending(self, given: Mapping[str, str]) -> dict[str, str]:
+        """The variables that `extend` would leave."""
+        saved = self.read()
+        return saved | additions(saved, given) if self.path.exists() else dict(given)
+
+    def after_deploying(self, given: Mapping[str, str]) -> dict[str, str]:
+        """The variables that `deploy` would leave."""
+        return merge_variables(given, self.read()) if self._is_initial() else self.after_extending(given)
+
+    def extend(self, given: Mapping[str, str], reporter: Reporter) -> None:
+        """Save what `config init` or `config add` has used."""
+        is_initial = not self.path.exists() or self._is_initial()
+        self._write(self.after_extending(given), reporter)
+        if is_initial and self.path.exists():
+            rewrite(LocalDisk(), self._initial_digest, self._digest(), mode=_MODE)
+
+    def deploy(self, given: Mapping[str, str], reporter: Reporter) -> None:
+        """Save what the shell of `deploy` has, and report what the units do not get."""
+        saved = self.after_deploying(given)
+        self._write(saved, reporter)
+        self._initial_digest.unlink(missing_ok=True)
+        if missing := [name for name in given if name not in saved and name not in TEMPORARY]:
+            reporter.warn(
+                f"this shell has variables that {self.path} lacks: {', '.join(missing)}. If the backups need them, add "
+                "them to the file"
+            )
+        if differing := [name for name, text in given.items() if saved.get(name, text) != text]:
+            reporter.warn(
+                f"this shell and {self.path} differ in {', '.join(differing)}. The backups keep using the file: if the shell is "
+                "right, correct the file, and run this command again"
+            )
+
+    def _write(self, variables: Mapping[str, str], reporter: Reporter) -> None:
+        """A person's lines and comments stay as they are."""
+        saved = self.read()
+        new = {name: text for name, text in variables.items() if saved.get(name) != text}
+        if not new:
+            return
+        if self.path.exists() and not self._is_initial():
+            self.path.chmod(_MODE)
+            content = self.path.read_bytes().removesuffix(b"\n") + b"\n" + environment_file(new).encode()
+        else:
+            content = environment_file(variables).encode()
+        self.path.parent.mkdir(parents=True, exist_ok=True)
+        rewrite(LocalDisk(), self.path, content, mode=_MODE)
+        reporter.note(f"saved {', '.join(new)} for the backups in {self.path}, which only root can read")
+        if expiring := [name for name in TEMPORARY if name in new]:
+            reporter.warn(
+                f"{expiring[0]} is temporary, and backups will fail when it expires: replace it with permanent credentials in "
+                f"{self.path}"
+            )
+
+    def _is_initial(self) -> bool:
+        try:
+            return self._initial_digest.read_bytes() == self._digest()
+        except FileNotFoundError:
+            return False
+
+    def _digest(self) -> bytes:
+        return hashlib.sha256(self.path.read_bytes()).hexdigest().encode()
+
+
+def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
+    """Those of the `given` variables that a file with the `saved` ones may gain. Pure.
+
+    A region, an endpoint, a token or a proxy fits only the credentials that it came with.
+    """
+    wanted = set(_LOGINS)
+    for scheme, credentials in CREDENTIALS.items():
+        old = {name: saved[name] for name in credentials if saved.get(name)}
+        new = {name: given[name] for name in credentials if given.get(name)}
+        if new and not old:
+            wanted.update(storage_variables(scheme, given), PROXY_VARIABLES, NO_PROXY_VARIABLES)
+        elif new and new == old:
+            wanted.update(storage_variables(scheme, given).keys() - TEMPORARY)
+    return {name: text for name, text in given.items() if name in wanted and not saved.get(name)}
+
+
+def _check_variables(file: Path) -> None:
+    """Refuse a file that systemd would not read completely, because it reports no error. Raises `USAGE`."""
+    content = file.read_bytes()
+    if marked_encoding(content):
+        raise errors.USAGE.error(
+            "the file begins with a byte-order mark, so systemd cannot read its first line, and may ignore variables",
+            where=str(file),
+            next_step="save the file as UTF-8 without a byte-order mark (BOM)",
+        )
+    for number, line in enumerate(decode_text(content).splitlines(), start=1):
+        if line.split()[:1] == ["export"]:
+            raise errors.USAGE.error(
+                "systemd ignores lines that begin with `export`, so the backups would lack this variable",
+                where=f"{file}:{number}",
+                next_step="remove the word `export`: the line may contain only NAME=value",
+            )
