@@ -18,7 +18,7 @@ from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
 from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
-from backstay.resolve import last_whole_state
+from backstay.undelete import repository_search
 from tests.support.backups.followed_cluster import BatchWriter
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 from tests.support.commands.repository_cli import forget_daily_keys
@@ -361,7 +361,7 @@ def test_the_last_version_of_endpoints_is_missed_only_if_people_write_them(
 def test_a_quiet_namespace_is_searched_without_opening_each_backup(history: History) -> None:
     history.days_pass(20)
     history.start()
-    with mock.patch.object(last_whole_state, "open_state", wraps=last_whole_state.open_state) as opened:
+    with mock.patch.object(repository_search, "open_state", wraps=repository_search.open_state) as opened:
         assert history.lost("-n", "other") == set()
     assert opened.call_count == 3
 

@@ -10,7 +10,6 @@ import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from backstay import errors
-from backstay.cli.commands.kube.resource_arguments import not_found
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.mvcc import RevisionKey
 from backstay.formats.protowire import bytes_field, int_field
@@ -20,6 +19,7 @@ from backstay.kube.encryption.providers import KeyProvider, NamedKey
 from backstay.kube.export.export import Export
 from backstay.kube.objects import Choice, Objects, Settings, open_objects
 from backstay.kube.release import Release
+from backstay.kube.resource_arguments import not_found
 from backstay.sources import open_direct
 from backstay.text.values import Revision
 from tests.support.backups.sample_repository import Cluster

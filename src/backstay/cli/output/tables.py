@@ -13,6 +13,7 @@ from itertools import zip_longest
 from typing import NamedTuple
 
 from backstay.cli.output import line_wrap
+from backstay.text.escapes import escaped
 
 GAP = "  "
 _WIDEST = 1024
@@ -147,10 +148,7 @@ def bullets(texts: Iterable[object]) -> str:
 
 def printable(value: object) -> str:
     """`value` as one line of text, with control characters escaped."""
-    text = "" if value is None else line_wrap.from_here(str(value))
-    if text.isprintable():
-        return text
-    return "".join(character if character.isprintable() else _escaped(character) for character in text)
+    return "" if value is None else escaped(line_wrap.from_here(str(value)))
 
 
 def cell_width(text: str) -> int:
@@ -179,10 +177,6 @@ def _fitting(text: str, before: int) -> list[str]:
 def _natural(cells: Sequence[object]) -> Align:
     numbers = bool(cells) and all(isinstance(cell, int | float) and not isinstance(cell, bool) for cell in cells)
     return Align.RIGHT if numbers else Align.LEFT
-
-
-def _escaped(character: str) -> str:
-    return character.encode("unicode_escape", "backslashreplace").decode("ascii")
 
 
 class TreeRow(NamedTuple):

@@ -153,11 +153,8 @@ class Restore:
                 step.cause = Cause.DELETION if step.held else None
         return plan
 
-    def run(self, plan: Plan) -> int:
-        """Carry out `plan`, and verify the result.
-
-        Returns how many of the written objects are the same as in the source.
-        """
+    def run(self, plan: Plan) -> None:
+        """Carry out `plan`, and verify the result."""
         prune(self._api, plan.pruned, self._wait_seconds)  # first, because a new quota or webhook may refuse the writes
         writer = Writer(self._api, self._served, self._living, self._planner.judge)
 
@@ -177,7 +174,6 @@ class Restore:
         fail_dependents(plan)
         self._may_work_later |= Verification(plan, self._planner, self._living, writer, write).run(self._wait_seconds)
         self._review.run(Plan(list(plan.of(Action.CONFLICT))))  # some conflicts have appeared since the plan
-        return sum(step.is_as_in_source for step in plan.steps)
 
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
         """Set `plan.other_losses` to what is still missing of the `accident`, or else of the whole source.

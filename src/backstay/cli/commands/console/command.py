@@ -13,12 +13,13 @@ from urllib.parse import quote
 import click
 
 from backstay import errors
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.output.line_wrap import is_screen
 from backstay.errors.suggest import READ_ONLY, Command, fragment, suggest
 from backstay.lab.isolation.console_socket import claim_socket
 from backstay.resolve.identities import held_identities
+from backstay.resolve.kube_settings import KubeSettings
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:

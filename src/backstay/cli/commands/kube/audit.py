@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.errors import ExitStatus
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects

@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
-from backstay.cli.commands.kube.resource_arguments import warn_if_absent
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
+from backstay.kube.resource_arguments import warn_if_absent
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.kube.categories import Category

@@ -12,13 +12,14 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.progress import awaited
-from backstay.cli.commands.kube.resource_arguments import compared, warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
+from backstay.kube.resource_arguments import compared, warn_if_absent
+from backstay.resolve.kube_settings import KubeSettings
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:

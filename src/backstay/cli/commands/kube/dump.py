@@ -16,11 +16,12 @@ from typing import Any
 import click
 
 from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
-from backstay.cli.commands.kube.resource_arguments import warn_if_absent
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.output.terminal import escape
+from backstay.kube.resource_arguments import warn_if_absent
+from backstay.resolve.kube_settings import KubeSettings
 from backstay.telemetry.progress import Progress, SilentProgress
 
 _PROGRESS_BYTES = 1 << 20

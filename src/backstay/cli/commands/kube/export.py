@@ -17,13 +17,10 @@ import click
 
 from backstay.cli.commands.kube.exclude_patch_options import (
     exclude_option,
-    excluded_by,
     patch_option,
     patches_of,
-    refuse_excluded,
 )
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
-from backstay.cli.commands.kube.resource_arguments import chosen, warn_if_absent
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.output.line_wrap import wrapped_lines
@@ -32,6 +29,8 @@ from backstay.cli.output.result import show_text
 from backstay.cli.output.terminal import terminal_text
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, suggest
+from backstay.kube.resource_arguments import chosen, excluded_by, refuse_excluded, warn_if_absent
+from backstay.resolve.kube_settings import KubeSettings
 from backstay.text.plural import counted
 
 if TYPE_CHECKING:

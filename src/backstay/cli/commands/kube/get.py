@@ -17,16 +17,17 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.output import Output, printing_options
 from backstay.cli.commands.kube.progress import watched
-from backstay.cli.commands.kube.resource_arguments import ObjectRequest, Question, ask, say_none_found
 from backstay.cli.commands.kube.selector_options import Choice, choice_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import Printed
 from backstay.errors.suggest import advice
+from backstay.kube.resource_arguments import ObjectRequest, Question, ask, say_none_found
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects

@@ -9,12 +9,13 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
-from backstay.cli.commands.kube.resource_arguments import ask
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Format
 from backstay.cli.output.terminal import painted, wants_colours
+from backstay.kube.resource_arguments import ask
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.kube.history.revisions import ObjectRevision

@@ -11,11 +11,10 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
+from backstay.cli.commands.kube.caller import caller_of
 from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.progress import awaited
-from backstay.cli.commands.kube.resource_arguments import compared, requests_of, warn_if_absent
-from backstay.cli.commands.kube.state_read import StateRead, restore_command
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import implied_source
@@ -23,8 +22,11 @@ from backstay.cli.output.tables import printable
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import Command, arguments, fragment, options
+from backstay.kube.resource_arguments import compared, requests_of, warn_if_absent
+from backstay.resolve.kube_settings import KubeSettings
 from backstay.telemetry import SilentReporter
 from backstay.text.plural import counted
+from backstay.undelete.state_read import StateRead
 
 if TYPE_CHECKING:
     from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion
@@ -83,7 +85,7 @@ def lost(
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """
-    from backstay.cli.commands.kube.state_choice import StateFinder
+    from backstay.cli.commands.kube.restore_report import gap_plain
     from backstay.cli.output import object_changes as render
     from backstay.cli.output.deletions import summary_plain
     from backstay.kube.cluster_uid import why_other_cluster
@@ -91,6 +93,7 @@ def lost(
     from backstay.kube.export.deletion_times import deletions
     from backstay.kube.export.lost import lost
     from backstay.kube.history.losses import Scope, present_in
+    from backstay.undelete.state_finder import StateFinder
 
     first = implied_source(kube.sources, call.reporting, "--from") if first is None else first
     typed = kube
@@ -98,7 +101,8 @@ def lost(
     colours = wants_colours()
     deleted: dict[bytes, Identity] = {}
     found: list[tuple[bytes, list[str], dict[str, Plain]]] = []
-    finder = StateFinder(call, kube, first)
+    caller = caller_of(call)
+    finder = StateFinder(caller, kube, first)
     state = finder.as_typed()
     of_week = None
     if last == _LIVE and to_revision is None and finder.has_choice:
@@ -123,7 +127,7 @@ def lost(
         kube.both(first, last, call.reporting, at_second=at_second) as (before, after),
     ):
         doubt = why_other_cluster(before, after) if last == _LIVE else ""
-        restore = StateRead(first, before, typed, kube.sources.at).restore
+        restore = StateRead(caller, first, before, typed, kube.sources.at).restore
         resources, names = compared(types, before, after, namespace)
         answer = lost(before, after, resources=resources, namespace=namespace, names=names)
         for change in awaited(answer.changes, call.reporting, "comparing"):
@@ -165,7 +169,7 @@ def lost(
                 ],
                 "counts": {kind.value: counts[kind] for kind in Change},
                 "at": kube.sources.at,
-                "gap": state.gap,
+                "gap": gap_plain(state.gap, call.now()),
                 "deleted_earlier": [*earlier],
                 "deletions": summary_plain(of_week),
                 "restored": answer.restored,
@@ -189,7 +193,7 @@ def _deletions_of_week(
     call: Call, source: str, kube: KubeSettings, live: Objects, namespace: str | None
 ) -> DeletionSummary | None:
     from backstay.resolve.point_in_time import opened_objects
-    from backstay.resolve.source_deletions import deletions_of
+    from backstay.undelete.source_deletions import deletions_of
 
     def open_backup(at: str) -> AbstractContextManager[Objects]:
         return opened_objects(kube.sources, source, kube.settings(), SilentReporter(), at=at, keys=kube.store_keys)
@@ -215,7 +219,7 @@ def _deletions_text(listed: Sequence[ListedDeletion], call: Call) -> str:
     from backstay.cli.output.deletions import deletion_lines
 
     def with_typed_options(one: ListedDeletion) -> Command:
-        return fragment("{}{}", restore_command(one.source, "", needs_etcd=True), one.choice)
+        return fragment("{}{}", caller_of(call).restore_command(one.source, "", needs_etcd=True), one.choice)
 
     return "\n".join(deletion_lines(listed, call.now(), with_typed_options))
 

@@ -11,134 +11,15 @@ for other sources, the revision.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from backstay import errors
 from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.sources import source_options
-from backstay.cli.output.reporter import Reporting
-from backstay.errors.suggest import advice, suggests
-from backstay.resolve.decryption_keys import decryption_of, read_text
-from backstay.resolve.sources import Sources, has_several_backups
-from backstay.resolve.store_keys import is_configuration
-from backstay.runtime.quick_dataclass import dataclass
-from backstay.text.values import Revision
-
-if TYPE_CHECKING:
-    from backstay.kube.encryption import Decryption
-    from backstay.kube.objects import Objects, Settings
+from backstay.resolve.kube_settings import KubeSettings
+from backstay.resolve.sources import Sources
 
 KUBERNETES = "Kubernetes"
-
-
-@dataclass(frozen=True, slots=True)
-class KubeSettings:
-    """The options for reading the objects of a source."""
-
-    sources: Sources
-    revision: int = 0
-    encryption_config: tuple[Path, ...] = ()
-    kms_keys: Path | None = None
-    kms_socket: str = ""
-    kubernetes_version: str = ""
-    prefixes: tuple[str, ...] = ()
-    with_managed_fields: bool = True
-    known_keys: Decryption | None = None
-    """They decrypt the values if --encryption-config names no EncryptionConfiguration."""
-
-    @contextmanager
-    def open(self, source: str, reporting: Reporting, *, at: str | None = None) -> Iterator[Objects]:
-        """The objects of `source`. Raises the errors of `Sources.open`, and `ENCRYPTION_CONFIG_INVALID`."""
-        from backstay.resolve.point_in_time import opened_objects
-
-        wanted = self.sources.at if at is None else at
-        revision = self.revision if at is None else 0
-        if wanted.isdigit() and not has_several_backups(source, self.sources.access):
-            wanted, revision = "", int(wanted)
-        settings = self.settings(revision)
-        try:
-            with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
-                yield objects
-        except errors.EndpointUnreachable as problem:
-            if source == "live" and not suggests(problem.next_step, "doctor"):
-                problem.next_step = advice(
-                    "{}\nif the cluster is down, run `sudo backstay doctor` on a control-plane node", problem.next_step
-                )
-            raise
-
-    def settings(self, revision: int = 0) -> Settings:
-        """How the objects are decoded. Raises `ENCRYPTION_CONFIG_INVALID`."""
-        from backstay.kube.objects import Settings
-        from backstay.kube.release import Release
-
-        release = Release.parse(self.kubernetes_version) if self.kubernetes_version else None
-        return Settings(Revision(revision), self.decryption(), release, self.prefixes, self.with_managed_fields)
-
-    @contextmanager
-    def both(
-        self,
-        first: str,
-        second: str,
-        reporting: Reporting,
-        *,
-        at_first: str | None = None,
-        at_second: str | None = None,
-    ) -> Iterator[tuple[Objects, Objects]]:
-        """The objects of two sources. Raises the errors of `open`.
-
-        --cluster and --at apply only to a repository. If both sources are repositories, --cluster applies to both, and --at to the
-        first. If neither source is a repository, these options are refused. `at_first` and `at_second` take precedence over --at.
-        """
-        access = self.sources.access
-        is_first, is_second = (has_several_backups(location, access) for location in (first, second))
-        plain = replace(self, sources=replace(self.sources, at="", cluster=""))
-        left = plain if is_second and not is_first else self
-        right = replace(plain if is_first and not is_second else self, revision=0)
-        if at_second is None and (is_first or not is_second):
-            at_second = ""
-        with (
-            left.open(first, reporting, at=at_first) as before,
-            right.open(second, reporting, at=at_second) as after,
-        ):
-            yield before, after
-
-    @contextmanager
-    def with_other(
-        self, source: str, other: str | None, reporting: Reporting
-    ) -> Iterator[tuple[Objects, Objects | None]]:
-        """The objects of `source`, and those of a second source if one is named. Raises the errors of `open`."""
-        if other is not None:
-            with self.both(source, other, reporting) as both:
-                yield both
-            return
-        with self.open(source, reporting) as objects:
-            yield objects, None
-
-    def decryption(self) -> Decryption | None:
-        """The providers of --encryption-config, or else `known_keys`. Raises `ENCRYPTION_CONFIG_INVALID`."""
-        return decryption_of(self._files()[1], self.kms_keys, self.kms_socket) or self.known_keys
-
-    @property
-    def store_keys(self) -> Sequence[Path]:
-        """The files of --encryption-config that have the keys of an encrypted store."""
-        return self._files()[0]
-
-    def configuration(self) -> str:
-        """The text of the first EncryptionConfiguration in --encryption-config; empty if the user gave none."""
-        _, configurations = self._files()
-        return read_text(configurations[0]) if configurations else ""
-
-    def _files(self) -> tuple[list[Path], list[Path]]:
-        """The files of --encryption-config: key files of a store, and EncryptionConfigurations."""
-        keys, configurations = list[Path](), list[Path]()
-        for file in self.encryption_config:
-            (configurations if is_configuration(read_text(file)) else keys).append(file)
-        return keys, configurations
 
 
 def kube_options(function: CommandBody) -> CommandBody:

@@ -20,11 +20,11 @@ from backstay.cli.options.shared import given_time
 from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
-    from backstay.cli.commands.kube.options import KubeSettings
-    from backstay.cli.commands.kube.resource_arguments import Question
     from backstay.kube.objects import Objects
+    from backstay.kube.resource_arguments import Question
     from backstay.kube.resources import Resource
     from backstay.kube.values import JsonObject, KubernetesObject
+    from backstay.resolve.kube_settings import KubeSettings
 
     Group: TypeAlias = tuple[Resource | None, Iterable[KubernetesObject]]
     """A resource and its objects. The resource is None if the user named an object by its key, and its resource is unknown."""

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import datetime
 
 from backstay.cli.commands.kube.field_changes import field_lines, without_secrets
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.object_changes import value_text
 from backstay.cli.output.tables import printable
+from backstay.cli.output.times import time_plain
 from backstay.kube.compare import MISSING, FieldChange
 from backstay.kube.disks import claim_named_by
 from backstay.kube.export import Left
 from backstay.kube.gitops import gitops_tool
+from backstay.kube.history.whole_state import Gap
 from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.other_losses import summary
@@ -127,10 +130,11 @@ def needs_second_command(plan: Plan) -> bool:
     return not plan.is_complete or any(step.fate is Fate.ELSEWHERE or step.remedy for step in plan.steps)
 
 
-def result_text(plan: Plan, whole: int) -> str:
+def result_text(plan: Plan) -> str:
     """The number of restored objects, then every object that is missing, does not work, differs or contains an old uid."""
     outcomes = Counter(step.outcome for step in plan.steps)
     added = _added_result(plan)
+    whole = sum(step.is_as_in_source for step in plan.steps)
     done = [written for written in plan.writing if written.is_done]
     lines = [f"{counted(len(done), 'object')} restored, {whole} of them as in the backup"]
     if not plan.writing and outcomes.keys() <= {Outcome.PRESENT} and not any(step.fate for step in plan.steps):
@@ -210,6 +214,11 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
             yield from (f"{_title(step)} {note}" for note in copy.notes_on(step.identity, step.stored))
         for reference, paths in copy.outside.items():
             yield f"{reference} points to the original, and not to the copy, in {_named(paths)}"
+
+
+def gap_plain(gap: Gap | None, now: datetime) -> Plain:
+    """The time whose changes may be missing, as data."""
+    return None if gap is None else {"since": time_plain(gap.since), "until": time_plain(gap.until or now)}
 
 
 def added_plain(plan: Plan) -> list[Plain]:

@@ -12,11 +12,12 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.progress import watched
-from backstay.cli.commands.kube.resource_arguments import warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
+from backstay.kube.resource_arguments import warn_if_absent
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Format
@@ -17,6 +17,7 @@ from backstay.durable.atomic_write import write_durable
 from backstay.durable.disk import LocalDisk
 from backstay.durable.scratch import scratch_place
 from backstay.durable.temporary import scratch_directory
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects

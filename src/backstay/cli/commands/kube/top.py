@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Format
 from backstay.cli.output.line_wrap import paragraph, width
 from backstay.errors.suggest import advice
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.kube.objects.usage import Usage

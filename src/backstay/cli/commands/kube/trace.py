@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Duration, Format
 from backstay.cli.output.terminal import terminal_text, wants_colours
 from backstay.errors import ExitStatus
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from backstay.cli.commands.keys import say_no_keys
-from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
+from backstay.resolve.kube_settings import KubeSettings
 
 if TYPE_CHECKING:
     from backstay.cli.output.tables import TreeRow

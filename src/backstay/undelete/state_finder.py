@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, replace
@@ -10,17 +9,8 @@ from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 
-import click
-
 from backstay import errors
 from backstay.backups.create.live_snapshot import read_cluster
-from backstay.cli.commands.kube.options import KubeSettings
-from backstay.cli.commands.kube.state_read import restore_command, typed_connection
-from backstay.cli.context import Call
-from backstay.cli.output.backups import time_plain
-from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import printable
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, arguments, fragment, options, suggest
 from backstay.kube.history.edits import last_write
 from backstay.kube.history.losses import Present, Scope
@@ -29,17 +19,21 @@ from backstay.kube.history.whole_state import Gap, LostObjects, StateChoice, Ver
 from backstay.kube.restore.other_losses import naming, summary
 from backstay.kube.safe_access import text
 from backstay.policy.retention.policy import EXTRA_KEPT
-from backstay.resolve.folder_search import FolderSearch
 from backstay.resolve.folders import is_folder, older_snapshots
-from backstay.resolve.history_backup import back_up_history, ends_with_extra_backup
-from backstay.resolve.last_whole_state import StateSearch, state_search
+from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.point_in_time import is_live, names_revision
 from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
 from backstay.resolve.sources import find_repository
 from backstay.sources.open import LIVE
+from backstay.telemetry import Reporter
 from backstay.telemetry.details import tell_detail
+from backstay.text.escapes import escaped
 from backstay.text.times import moment_text
 from backstay.text.values import span_text
+from backstay.undelete.caller import Caller
+from backstay.undelete.folder_search import FolderSearch
+from backstay.undelete.history_backup import back_up_history, ends_with_extra_backup
+from backstay.undelete.repository_search import StateSearch, state_search
 
 _MOST_FIELDS = 3
 _SEARCHING = "looking for the last accident"
@@ -53,8 +47,8 @@ class ChosenState:
     kube: KubeSettings
     found: WholeState | None = None
     warnings: tuple[str, ...] = ()
-    gap: Plain = None
-    """The time whose changes may be missing, as data."""
+    gap: Gap | None = None
+    """The time whose changes may be missing."""
 
 
 class StateFinder:
@@ -65,7 +59,7 @@ class StateFinder:
 
     def __init__(
         self,
-        call: Call,
+        caller: Caller,
         kube: KubeSettings,
         source: str,
         cluster_options: Command = NO_COMMAND,
@@ -74,7 +68,7 @@ class StateFinder:
         self._copy_options = copy_options
         self._why_unsaved = ""
         """Why a restore could not store etcd's history."""
-        self._call, self._source, self._cluster_options = call, source, cluster_options
+        self._caller, self._source, self._cluster_options = caller, source, cluster_options
         self.kube = replace(kube, sources=sources_of_cluster(kube.sources, source))
         repository = find_repository(source, kube.sources.access)
         self._is_folder = repository is None and source != LIVE and is_folder(source)
@@ -95,7 +89,7 @@ class StateFinder:
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
         """The state before the last accident in `scope`, for a command that only reads."""
         choice = self._choose(present, lambda search: search.choose(scope, present))
-        _warn_of_other_states(choice, self._call.reporting)
+        _warn_of_other_states(choice, self._caller.reporter)
         return self._use(choice.likely)
 
     @contextmanager
@@ -109,10 +103,10 @@ class StateFinder:
 
         if self.has_choice:
             with self._secured_history(present):
-                yield self._use(_ask_for_state(self._choose(present, choose), self._call))
+                yield self._use(_ask_for_state(self._choose(present, choose), self._caller))
         elif self._is_only_in_etcd():
             with self._secured_history(present):
-                if self._why_unsaved or self._call.dry_run:
+                if self._why_unsaved or self._caller.dry_run:
                     self._warn_of_expiry()
                 yield self.as_typed()
         else:
@@ -130,7 +124,7 @@ class StateFinder:
         except errors.BackstayError as problem:
             self._why_unsaved = problem.what
         if self._why_unsaved:
-            self._call.reporting.note(f"the result is not backed up yet: {self._why_unsaved}")
+            self._caller.reporter.note(f"the result is not backed up yet: {self._why_unsaved}")
 
     def _is_only_in_etcd(self) -> bool:
         """`kube lost` and dry runs print the names of states that only the running etcd has."""
@@ -138,7 +132,7 @@ class StateFinder:
             return bool(self.kube.sources.at or self.kube.revision)
         if not names_revision(self.kube.sources.at):
             return False
-        with self.kube.open(self._source, self._call.reporting) as objects:
+        with self.kube.open(self._source, self._caller.reporter) as objects:
             return is_live(objects)
 
     def _history(self, present: Present | None) -> RecentHistory:
@@ -151,11 +145,11 @@ class StateFinder:
         That comes first, because a question, or fetching a key, can take longer than etcd keeps its history.
         """
         with ExitStack() as kept:
-            if not self._call.dry_run:
+            if not self._caller.dry_run:
                 try:
                     if self._back_up_etcd(present, kept):
                         kept_for = span_text(EXTRA_KEPT)
-                        self._call.reporting.note(f"etcd's history is saved in {self._source} for {kept_for}")
+                        self._caller.reporter.note(f"etcd's history is saved in {self._source} for {kept_for}")
                 except errors.BackstayError as problem:
                     self._why_unsaved = problem.what
             yield
@@ -166,12 +160,12 @@ class StateFinder:
         with self._history(present) as history, ExitStack() as shown:
             if history.live is None:
                 return False
-            progress = self._call.reporting.watch()
+            progress = self._caller.reporter.watch()
             shown.callback(progress.finish)
-            taken = self._call.now()
+            taken = self._caller.clock.now()
             scratch = kube.sources.access.scratch()
             snapshot = kept.enter_context(
-                read_cluster(history.connection, scratch, clock=self._call.clock, progress=progress)
+                read_cluster(history.connection, scratch, clock=self._caller.clock, progress=progress)
             )
             self.kube = replace(kube, sources=replace(kube.sources, live_snapshot=snapshot.path))
             self._why_unsaved = back_up_history(
@@ -181,12 +175,14 @@ class StateFinder:
 
     def _search(self, history: RecentHistory) -> AbstractContextManager[StateSearch]:
         kube = self.kube
-        return state_search(kube.sources, self._source, kube.settings(), self._call.reporting, history, kube.store_keys)
+        return state_search(
+            kube.sources, self._source, kube.settings(), self._caller.reporter, history, kube.store_keys
+        )
 
     @contextmanager
     def _folder_search(self, history: RecentHistory) -> Iterator[FolderSearch]:
         sources = self.kube.sources
-        reporting = self._call.reporting
+        reporting = self._caller.reporter
         of_files = replace(self.kube, sources=replace(sources, cluster=""))
         older = partial(older_snapshots, self._source, sources.access.unpacking(), reporting, cluster=sources.cluster)
         with (
@@ -200,7 +196,7 @@ class StateFinder:
             with (
                 self._history(present) as history,
                 self._folder_search(history) if self._is_folder else self._search(history) as search,
-                self._call.reporting.waiting(_SEARCHING),
+                self._caller.reporter.waiting(_SEARCHING),
             ):
                 choice = choose(search)
         except errors.BackstayError:
@@ -211,26 +207,26 @@ class StateFinder:
             self._warn_of_expiry()
             if self._why_unsaved and not self._is_folder and choice.accident is not None:
                 at = fragment("--at {}", choice.accident.first.revision)
-                self._call.reporting.note(f"to restore from that file, name it as SOURCE, with {at}")
+                self._caller.reporter.note(f"to restore from that file, name it as SOURCE, with {at}")
         return choice
 
     def _warn_of_expiry(self) -> None:
         if self._why_unsaved:
-            self._call.reporting.note(f"etcd's history is not saved: {self._why_unsaved}")
+            self._caller.reporter.note(f"etcd's history is not saved: {self._why_unsaved}")
         if self._is_folder or self._why_unsaved or self._source == LIVE:
-            file = Path(self._source if self._is_folder else ".", f"etcd-{self._call.now():%Y%m%dT%H%M%SZ}.db")
-            save = suggest(OWN, "backstay snapshot save {}{}", file, typed_connection())
+            file = Path(self._source if self._is_folder else ".", f"etcd-{self._caller.clock.now():%Y%m%dT%H%M%SZ}.db")
+            save = suggest(OWN, "backstay snapshot save {}{}", file, self._caller.connection_options)
         else:
             cluster = options("--cluster", filter(None, [self.kube.sources.cluster]))
-            save = suggest(OWN, "backstay backup {}{}{}", self._source, cluster, typed_connection())
-        self._call.reporting.warn(
+            save = suggest(OWN, "backstay backup {}{}{}", self._source, cluster, self._caller.connection_options)
+        self._caller.reporter.warn(
             advice(
                 "run `{}` now: only etcd has the state just before the accident, and forgets it within minutes", save
             )
         )
 
     def _use(self, state: WholeState) -> ChosenState:
-        reporting, now, backup = self._call.reporting, self._call.now(), state.file or self._source
+        reporting, now, backup = self._caller.reporter, self._caller.clock.now(), state.file or self._source
         source, sources = backup, replace(self.kube.sources, at=state.at)
         if self._is_folder:
             source, sources = state.recent_source or backup, replace(sources, cluster="")
@@ -238,9 +234,7 @@ class StateFinder:
             reporting.note(f"using {_in_short(state, now)}")
             tell_detail(f"that is {_describe(state)}")
         warnings = list(self._lacks(state, backup))
-        gap: Plain = None
         if state.gap is not None:
-            gap = {"since": time_plain(state.gap.since), "until": time_plain(state.gap.until or now)}
             if state.accident:
                 warnings.insert(0, _gap_text(state.gap, now))
             else:
@@ -248,7 +242,7 @@ class StateFinder:
         for warning in warnings:
             reporting.warn(warning)
         kube = replace(self.kube, sources=sources)
-        return ChosenState(source=source, kube=kube, found=state, warnings=tuple(warnings), gap=gap)
+        return ChosenState(source=source, kube=kube, found=state, warnings=tuple(warnings), gap=state.gap)
 
     def _lacks(self, state: WholeState, backup: str) -> Iterator[str]:
         def selection(lost: LostObjects) -> list[str]:
@@ -259,17 +253,17 @@ class StateFinder:
 
         def restoring(lost: LostObjects) -> Command:
             source = lost.recent_source if self._is_folder and lost.recent_source else backup
-            restore = restore_command(source, lost.at, needs_etcd=True)
+            restore = self._caller.restore_command(source, lost.at, needs_etcd=True)
             return fragment("{}{}{} {}", restore, self._cluster_options, self._copy_options, arguments(selection(lost)))
 
         for earlier in state.passed_over:
-            names = printable(summary(earlier.objects)) + " (later changes may be missing)" * earlier.is_before_gap
+            names = escaped(summary(earlier.objects)) + " (later changes may be missing)" * earlier.is_before_gap
             yield advice(
                 "an earlier deletion has taken {}; if that was not intended, run `{}`", names, restoring(earlier)
             )
         if (lost := state.newer) and lost.objects:
             command = fragment("{}{}", restoring(lost), options("--overwrite", selection(lost)))
-            names = printable(summary(lost.objects))
+            names = escaped(summary(lost.objects))
             yield advice("this state lacks the last version of {}; to get it, run `{}` afterwards", names, command)
 
 
@@ -280,12 +274,12 @@ def _recent_sources(choice: StateChoice) -> set[str]:
 
 def _gap_text(gap: Gap, now: datetime) -> str:
     length = span_text(max((gap.until or now) - gap.since, timedelta(seconds=1)))
-    return printable(
+    return escaped(
         f"up to {length} of changes after {moment_text(gap.since, now)} UTC may be missing, because {gap.why}"
     )
 
 
-def _warn_of_other_states(choice: StateChoice, reporting: Reporting) -> None:
+def _warn_of_other_states(choice: StateChoice, reporting: Reporter) -> None:
     """For a command that only reads, and so need not ask."""
     _warn_if_unsearched(choice, reporting)
     if choice.deleted_twice is not None:
@@ -293,36 +287,33 @@ def _warn_of_other_states(choice: StateChoice, reporting: Reporting) -> None:
         reporting.warn("\n  ".join([f"{_question(choice)}; --at chooses one of these states:", *lines]))
 
 
-def _ask_for_state(choice: StateChoice, call: Call) -> WholeState:
+def _ask_for_state(choice: StateChoice, caller: Caller) -> WholeState:
     """The state to restore. Raises `SourceUnclear` if nobody can answer; a dry run only warns."""
-    _warn_if_unsearched(choice, call.reporting)
+    _warn_if_unsearched(choice, caller.reporter)
     lines, question = [_describe(state) for state in choice.alternatives], _question(choice)
     if choice.other_versions:
-        call.reporting.note("\n  ".join(["--at chooses another version:", *map(_describe, choice.other_versions)]))
+        caller.reporter.note("\n  ".join(["--at chooses another version:", *map(_describe, choice.other_versions)]))
     if not lines:
         return choice.likely
-    if call.dry_run:
-        call.reporting.warn("\n  ".join([f"{question}; without --at, the restore will ask:", *lines]))
+    if caller.dry_run:
+        caller.reporter.warn("\n  ".join([f"{question}; without --at, the restore will ask:", *lines]))
         return choice.likely
-    if call.yes or not sys.stdin.isatty():
+    if caller.choose is None:
         raise errors.SourceUnclear(
             question,
             why="\n".join(lines),
             next_step="repeat the command with one of these states; --dry-run shows what it would change",
         )
-    numbered = [f"  {number}. {line}" for number, line in enumerate(lines, 1)]
-    click.echo("\n".join([f"{question[0].upper()}{question[1:]}:", *numbered]), err=True)
-    number: int = click.prompt("Which one", type=click.IntRange(1, len(lines)), err=True)
-    return choice.alternatives[number - 1]
+    return choice.alternatives[caller.choose(question, lines)]
 
 
 def _question(choice: StateChoice) -> str:
     if choice.deleted_twice is None:
         return "there are several states that you may mean"
-    return printable(f"the object {choice.deleted_twice} was deleted more than once, and its versions differ")
+    return escaped(f"the object {choice.deleted_twice} was deleted more than once, and its versions differ")
 
 
-def _warn_if_unsearched(choice: StateChoice, reporting: Reporting) -> None:
+def _warn_if_unsearched(choice: StateChoice, reporting: Reporter) -> None:
     if choice.unsearched:
         reporting.warn(f"older backups could not be searched for other versions of these objects: {choice.unsearched}")
 
@@ -330,14 +321,14 @@ def _warn_if_unsearched(choice: StateChoice, reporting: Reporting) -> None:
 def _in_short(state: WholeState, now: datetime) -> str:
     if state.accident and not state.gap:
         when = f" ({moment_text(state.accident_time, now)} UTC)" if state.accident_time else ""
-        return printable(f"the state just before {state.accident}{when}")
+        return escaped(f"the state just before {state.accident}{when}")
     if state.time is not None:
         place = f"the archive at {moment_text(state.time, now, seconds=True)} UTC"
     else:
         place = (
             "etcd's own history" if state.recent_source else f"the backup of {moment_text(state.backup_time, now)} UTC"
         )
-    return printable(f"{place}: the last stored state before {state.accident}") if state.accident else place
+    return escaped(f"{place}: the last stored state before {state.accident}") if state.accident else place
 
 
 def _describe(state: WholeState) -> str:
@@ -350,13 +341,13 @@ def _describe(state: WholeState) -> str:
         place = f"the history in {place}"
     last = "the last stored state" if state.gap else "the last state"
     why = f"{last} before {state.accident}" if state.accident else "the newest state"
-    version = "" if state.version is None else f"\n    it has {printable(_version_text(state.version))}"
+    version = "" if state.version is None else f"\n    it has {escaped(_version_text(state.version))}"
     name: str = fragment("--at {}", state.at)
     if state.file:
         name = "SOURCE " + fragment(
             "{}{}", state.recent_source or state.file, options("--at", filter(None, [state.at]))
         )
-    return printable(f"{place} ({name}): {why}") + version
+    return escaped(f"{place} ({name}): {why}") + version
 
 
 def _version_text(version: Version) -> str:

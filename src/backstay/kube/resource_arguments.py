@@ -7,16 +7,17 @@ unless the user chooses another namespace, or all namespaces. If nothing is foun
 from __future__ import annotations
 
 import difflib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence, Set
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay import errors
-from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import printable
 from backstay.errors.suggest import fragment
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry import Reporter
+from backstay.text.escapes import escaped
 
 if TYPE_CHECKING:
+    from backstay.kube.excluded import Excluded
     from backstay.kube.objects import Objects
     from backstay.kube.resources import Resource
     from backstay.kube.values import KubernetesObject
@@ -297,7 +298,7 @@ def find_in_either(text: str, before: Objects, after: Objects) -> Resource:
 
 
 def warn_if_absent(
-    sources: Sequence[Objects], resources: Sequence[Resource], namespace: str | None, reporting: Reporting
+    sources: Sequence[Objects], resources: Sequence[Resource], namespace: str | None, reporting: Reporter
 ) -> bool:
     """Warn and return True if the sources have objects, but none that the user requested."""
     from backstay.kube.objects.inventory import inventory
@@ -318,7 +319,7 @@ def warn_if_absent(
         return False
     meant = " and ".join(names) or "objects"
     where = f" in namespace {wanted}" if wanted is not None else ""
-    reporting.warn(printable(f"there are no {meant}{where}; {what}"), code="nothing-chosen")
+    reporting.warn(escaped(f"there are no {meant}{where}; {what}"), code="nothing-chosen")
     return True
 
 
@@ -331,7 +332,7 @@ def _has_objects_in(objects: Objects, resources: Sequence[str], namespace: str) 
 
 
 def say_none_found(
-    question: Question, resources: Sequence[Resource], objects: Objects, reporting: Reporting, *, is_chosen: bool
+    question: Question, resources: Sequence[Resource], objects: Objects, reporting: Reporter, *, is_chosen: bool
 ) -> None:
     """Report that nothing was found, and where such objects exist. `is_chosen` is true if the user gave labels or fields."""
     from backstay.kube.objects import Choice
@@ -352,10 +353,48 @@ def say_none_found(
         heads = (head for resource in asked if resource.namespaced for head in objects.heads(Choice(resource)))
         others = sorted({head.identity.namespace for head in heads})
         hint = (
-            printable(f"; other namespaces have some: {_some(others)} (add -n NAMESPACE, or -A for all)")
+            escaped(f"; other namespaces have some: {_some(others)} (add -n NAMESPACE, or -A for all)")
             if others
             else ""
         )
         reporting.note(f"No resources found in {question.namespace} namespace{hint}.")
     if not others:
         warn_if_absent([objects], resources, None, reporting)
+
+
+def excluded_by(
+    words: Sequence[str],
+    objects: Objects,
+    namespace: str | None,
+    is_in_cluster: Callable[[Resource, str], bool] = lambda resource, name: False,
+) -> Excluded:
+    """Parse the words of --exclude. Raises `USAGE`, `RESOURCE_UNKNOWN` and `OBJECT_NOT_FOUND`: a typo would exclude nothing."""
+    from backstay.kube.excluded import Excluded
+    from backstay.kube.objects import Choice
+
+    names = set()
+    for word in (part for argument in words for part in parts_of(argument) or [argument]):
+        kind, slash, name = word.partition("/")
+        if not kind.strip(",") or (slash and not name) or "/" in name:
+            raise errors.USAGE.error(
+                f"{word!r} does not have the form TYPE or TYPE/NAME",
+                where="--exclude",
+                next_step="write a type or an object as for kubectl: secrets, configmap/app, namespace/test",
+            )
+        for resource in (objects.find(kind),) if name else chosen((kind,), objects, None).resources:
+            if name and not any(objects.heads(Choice(resource, None, name))) and not is_in_cluster(resource, name):
+                raise not_found(resource, name, None, objects)
+            names.add((resource.group_resource, name))
+    if namespace and ("namespaces", namespace) in names:
+        raise errors.USAGE.error(f"the namespace {namespace} is both selected and excluded", where="--exclude")
+    return Excluded(frozenset(names))
+
+
+def refuse_excluded(excluded: Excluded, objects: Objects, resources: Sequence[Resource], keys: Set[bytes]) -> None:
+    """Raise `USAGE` if the user has asked for a type or an object by name, and has also excluded it."""
+    identities = filter(None, map(objects.layout.identify, sorted(keys)))
+    both = [str(identity) for identity in identities if excluded.has(identity)]
+    if resources and all((resource.group_resource, "") in excluded.names for resource in resources):
+        both.append(f"the type {resources[0].group_resource}")
+    if both:
+        raise errors.USAGE.error(f"{both[0]} is both selected and excluded", where="--exclude")

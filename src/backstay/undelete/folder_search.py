@@ -21,9 +21,9 @@ from backstay.kube.objects import Objects
 from backstay.resolve.legacy_history import modification_time
 from backstay.resolve.point_in_time import file_of_opened
 from backstay.resolve.recent_history import RecentHistory
-from backstay.resolve.recent_losses import RecentLosses
 from backstay.runtime.closeable import Closing
 from backstay.text.values import Revision
+from backstay.undelete.recent_losses import RecentLosses
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,29 +10,23 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-import click
-from click.core import ParameterSource
-
 from backstay import errors
-from backstay.cli.commands.kube.options import KubeSettings
-from backstay.cli.options.option_groups import TYPED, given_flags
-from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
+from backstay.errors.suggest import Command, advice, fragment, options
 from backstay.resolve.folders import needs_choice
+from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.point_in_time import file_of_opened, name_of_opened
 from backstay.resolve.sources import find_repository
+from backstay.undelete.caller import Caller
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects
-
-_READING = ("identity", "cluster", "encryption_config", "kms_keys", "kms_socket", "prefix")
-"""The options without which another command could not read the source."""
-_CONNECTING = ("endpoints", "cacert", "cert", "key")
 
 
 class StateRead:
     """The state `objects` of `source`. `kube` has the options as the user has typed them, and `at` is the chosen state."""
 
-    def __init__(self, source: str, objects: Objects, kube: KubeSettings, at: str) -> None:
+    def __init__(self, caller: Caller, source: str, objects: Objects, kube: KubeSettings, at: str) -> None:
+        self._caller = caller
         self._source, self._revision = source, kube.revision
         self._at, self._typed_at = at, kube.sources.at
         self._has_other_source = at != kube.sources.at
@@ -55,7 +49,7 @@ class StateRead:
 
     def restore_at(self, at: str) -> Command:
         """`kube restore` of another state of the same source; of this state if `at` is empty."""
-        line = restore_command(self._source, at or self._at, needs_etcd=self._needs_etcd)
+        line = self._caller.restore_command(self._source, at or self._at, needs_etcd=self._needs_etcd)
         return fragment("{}{}", line, options("--revision", filter(None, [self._revision])))
 
     @property
@@ -77,23 +71,3 @@ class StateRead:
             if self.reminder:
                 problem.next_step = advice("{}\n{}", problem.next_step, self.reminder)
             raise
-
-
-def restore_command(source: str, at: str, *, needs_etcd: bool) -> Command:
-    """`kube restore` of a state, with the options by which this command reads it."""
-    context = click.get_current_context()
-    line = suggest(OWN, "backstay kube restore {}{}", source, options("--at", [at] if at else []))
-    for name in _READING:
-        if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
-            value = context.meta[TYPED][name]
-            values = value if isinstance(value, tuple) else [value]
-            line = fragment("{}{}", line, options(f"--{name.replace('_', '-')}", values))
-    return fragment("{}{}", line, typed_connection()) if needs_etcd else line
-
-
-def typed_connection() -> Command:
-    """The options with which the user has named an etcd."""
-    given, typed = given_flags(click.get_current_context()), fragment("")
-    for name in _CONNECTING:
-        typed = fragment("{}{}", typed, options(f"--{name}", given.get(name, ())))
-    return typed

@@ -47,7 +47,6 @@ from backstay.repository.retention.pins import explaining_sweeps, reserved
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.point_in_time import state_name
 from backstay.resolve.recent_history import COMPACTED, RecentHistory
-from backstay.resolve.recent_losses import Comparison, RecentLosses
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
@@ -55,6 +54,7 @@ from backstay.sources.repository.open import open_state
 from backstay.sources.repository.replaced_versions import ReplacedVersions
 from backstay.telemetry import Reporter
 from backstay.text.values import Revision
+from backstay.undelete.recent_losses import Comparison, RecentLosses
 
 _MOST_LISTED = 5
 

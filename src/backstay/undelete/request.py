@@ -1,0 +1,107 @@
+"""What the user has asked `kube restore` for, in words that fit every state of the source."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors.suggest import NO_COMMAND, Command, fragment, options
+from backstay.kube.history.losses import Scope
+from backstay.kube.printers.label_selectors import LabelSelector, read_label_selector
+from backstay.kube.resource_arguments import requests_of
+from backstay.resolve.kube_settings import KubeSettings
+
+_NAMESPACE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+
+
+@dataclass(frozen=True, kw_only=True)
+class RestoreRequest:
+    """The arguments and options of the command, under their names. Raises `USAGE` if they contradict each other."""
+
+    source: str
+    words: tuple[str, ...]
+    namespace: str | None
+    selector: str
+    missing_in: str | None
+    exclude: tuple[str, ...]
+    patch_files: tuple[Path, ...]
+    overwrite: tuple[str, ...]
+    prune: bool
+    to_namespace: str | None
+    kubeconfig: Path | None
+    context: str
+    wait: str
+    into_other_cluster: bool
+    with_volumes: bool
+    kube: KubeSettings
+
+    def __post_init__(self) -> None:
+        _ = self.labels
+        is_copy = self.to_namespace is not None
+        if self.prune and (self.into_other_cluster or is_copy or self.missing_in is not None):
+            raise errors.USAGE.error(
+                "--prune cannot be combined with --into-other-cluster, --to-namespace or --missing-in"
+            )
+        if self.to_namespace is not None:
+            self._check_copy(self.to_namespace)
+        if self.with_volumes and (not self.into_other_cluster or is_copy):
+            raise errors.USAGE.error(
+                "--with-volumes needs --into-other-cluster, and cannot be combined with --to-namespace"
+            )
+
+    def _check_copy(self, name: str) -> None:
+        if self.missing_in is not None:
+            raise errors.USAGE.error("--to-namespace cannot be combined with --missing-in")
+        if not self.namespace or self.namespace == name:
+            raise errors.USAGE.error("--to-namespace needs -n with another namespace, which is copied")
+        if not _NAMESPACE.fullmatch(name):
+            raise errors.USAGE.error(
+                f"{name!r} is not a valid name for a namespace",
+                where="--to-namespace",
+                next_step="use at most 63 lower-case letters, digits and hyphens",
+            )
+
+    @cached_property
+    def labels(self) -> LabelSelector | None:
+        try:
+            return read_label_selector(self.selector) if self.selector else None
+        except errors.FormatError as problem:
+            raise errors.USAGE.error(problem.what, where="--selector", why=problem.why) from problem
+
+    @property
+    def scope(self) -> Scope:
+        """The objects whose last accident decides the state."""
+        if self.to_namespace is not None:
+            return Scope(namespace=self.namespace)
+        return Scope(
+            requests=requests_of(self.words),
+            namespace=self.namespace,
+            labels=self.labels,
+            overwritten=requests_of(self.overwrite),
+            prunes=self.prune,
+            excluded=requests_of(self.exclude),
+        )
+
+    def cluster_options(self, context_option: str = "--context") -> Command:
+        """The options with which another command reaches the same cluster."""
+        return fragment("{}{}", _option("--kubeconfig", self.kubeconfig), _option(context_option, self.context))
+
+    @property
+    def target_options(self) -> Command:
+        """The options with which another restore writes into the same cluster."""
+        flags = " --into-other-cluster" * self.into_other_cluster + " --with-volumes" * self.with_volumes
+        return fragment("{}{}", self.cluster_options(), Command(flags))
+
+    @property
+    def copy_options(self) -> Command:
+        """The options with which another restore writes into the same copy of a namespace."""
+        if self.namespace and self.to_namespace:
+            return fragment(" -n {} --to-namespace {}", self.namespace, self.to_namespace)
+        return NO_COMMAND
+
+
+def _option(name: str, value: str | Path | None) -> Command:
+    return options(name, [value] if value else [])
