@@ -1,0 +1,168 @@
+"""One etcd that is saved every night to both kinds of place: the repository `near`, and the plain `files`.
+
+A backup is called by the number of its night, from 1, so that the two places can be compared.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple
+from unittest import mock
+
+from backstay.backups.plain.breaks import digest_of
+from backstay.backups.plain.destination import Destination, examine
+from backstay.blobs.local import LocalStore
+from backstay.formats.recovery_record import RecoveryRecord
+from backstay.history.fingerprint import fingerprint_of
+from backstay.testing import Etcd
+from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
+
+PLACES = ("near", "files")
+BREAK, NOT_BACK, UNCOMPARED = "history-break", "keys-not-back", "backup-uncompared"
+
+
+class Seen(NamedTuple):
+    """The codes of the findings about losses in one place, and the nights whose backups are held there."""
+
+    findings: set[str]
+    held: set[int]
+
+
+class BothPlaces:
+    """`run_now` makes the backups of a night on the host that it gets."""
+
+    def __init__(self, hosts: TimerHosts, etcd: Etcd) -> None:
+        self.hosts, self.etcd, self.root = hosts, etcd, hosts.root
+        self.run_now: Callable[[str], object] = lambda host: hosts.type("run", "--now", host=host)
+        self.recoveries: list[RecoveryRecord] = []
+        self._nights: dict[str, int] = {}
+        self._night = 0
+
+    def set_up(self) -> None:
+        self.hosts.must(
+            "config", "init", "--endpoints", self.etcd.endpoint, "--to", self.root / "near", "--schedule", "02:00",
+            "--keep-daily", 30,
+        )  # fmt: skip
+        (self.root / "files").mkdir()
+        recipient = re.findall(r"age1\w+", (self.root / "operator.key").read_text())[0]
+        text = re.sub(r"(?m)^state_dir.*", "", self.hosts.config.read_text()).replace('["near"]', '["near", "files"]')
+        plain = f'[repositories.files]\nlocation = "{self.root}/files"\nform = "plain"\nrecipients = ["{recipient}"]\n'
+        self.hosts.config.write_text(f"{text}\n{plain}")
+        self.hosts.configure("watch = false")
+
+    # --- etcd ---
+
+    def put(self, numbers: Iterable[int]) -> None:
+        with self.etcd.client() as client:
+            for number in numbers:
+                client.kv.put(b"/shop/%d" % number, b"value")
+
+    def delete(self, numbers: Iterable[int]) -> None:
+        with self.etcd.client() as client:
+            for number in numbers:
+                client.kv.delete_range(b"/shop/%d" % number)
+
+    def compact(self) -> None:
+        with self.etcd.client() as client:
+            client.kv.compact(client.kv.range(b"/").header.revision, physical=True)
+
+    def copy_disk(self, name: str) -> None:
+        self.etcd.stop()
+        shutil.copytree(self.etcd.data_dir, self.etcd.data_dir.with_name(name))
+        self.etcd.start()
+
+    def start_on(self, disk: str | None) -> None:
+        """Start etcd on an earlier copy of its disk, or on an empty one."""
+        self.etcd.stop()
+        shutil.rmtree(self.etcd.data_dir)
+        if disk is not None:
+            shutil.copytree(self.etcd.data_dir.with_name(disk), self.etcd.data_dir)
+        self.etcd.start()
+
+    def recover(self, disk: str) -> None:
+        """Start on `disk`, with the record of a recovery that has seen all backups and has given them up."""
+        self.start_on(disk)
+        files = examine(Destination(LocalStore(self.root / "files"))).backups
+        seen = (*self._backups("near"), *(digest_of(file.record) for file in files))
+        record = RecoveryRecord.of(seen, member=f"{self._night:x}", source_revision=1, raised_to=1, keys=0)
+        self.recoveries.append(replace(record, given_up=seen))
+
+    # --- the hosts ---
+
+    def admit(self, host: str) -> None:
+        self.hosts.must("admit", "near", "--writer", host, "--root-key", *self.root.glob("recovery-*"), host=host)
+
+    def night(self, host: str = "cp1") -> None:
+        self.hosts.wait(days=1)
+        self._night += 1
+        said = self.run_now(host)
+        for place in PLACES:
+            new = self._backups(place) - self._nights.keys()
+            assert new, said
+            self._nights |= dict.fromkeys(new, self._night)
+
+    def lose_fingerprints(self) -> None:
+        shutil.rmtree(self.root / "cp1/history")
+        for memory in self.root.glob("cp1/*/point-*"):
+            memory.unlink()
+
+    @contextmanager
+    def reverted(self, directory: str = "cp1") -> Iterator[None]:
+        """A host's state, or another directory, goes back to the beginning of the block."""
+        saved = shutil.copytree(self.root / directory, self.root.with_name("saved"))
+        yield
+        shutil.rmtree(self.root / directory)
+        saved.rename(self.root / directory)
+
+    def accept(self) -> None:
+        self.hosts.must("hold", "remove", "--reason", "intended")
+
+    # --- the result ---
+
+    def expect(self, *findings: str, held: Iterable[int] = ()) -> None:
+        """Both places have just these findings and holds."""
+        seen = self.seen()
+        assert seen == dict.fromkeys(PLACES, Seen(set(findings), set(held))), f"night {self._night}: {seen}"
+
+    def seen(self) -> dict[str, Seen]:
+        (status,) = json.loads(self.hosts.type("status", "-o", "json").out)
+        losses = [found for found in status["findings"] if found["code"] in (BREAK, NOT_BACK, UNCOMPARED)]
+        return {
+            place: Seen({found["code"] for found in losses if found["subject"] == place}, self.held(place))
+            for place in PLACES
+        }
+
+    def held(self, place: str) -> set[int]:
+        if place == "files":
+            return {self._nights[file.stem] for file in self.root.glob("files/*.hold")}
+        holds = json.loads(self.hosts.must("hold", "list", place, "-o", "json"))
+        return {self._nights[backup] for hold in holds for backup in hold["points"]}
+
+    def _backups(self, place: str) -> set[str]:
+        if place == "files":
+            return {file.stem for file in self.root.glob("files/*.json")}
+        return {backup["id"] for backup in json.loads(self.hosts.must("list", place, "-o", "json"))}
+
+
+@contextmanager
+def both_places(directory: Path) -> Iterator[BothPlaces]:
+    """The set-up before its first night. etcd has the keys 0 to 19."""
+    with (
+        Etcd(directory / "disk", in_process=True) as etcd,
+        timer_hosts(directory / "hosts") as hosts,
+        mock.patch("backstay.cluster.etcd_binary.USUAL_PLACES", ()),
+        mock.patch(
+            "backstay.backups.create.changed_records.fingerprint_of",
+            lambda *store: replace(fingerprint_of(*store), recoveries=tuple(places.recoveries)),
+        ),
+    ):
+        places = BothPlaces(hosts, etcd)
+        places.put(range(20))
+        places.set_up()
+        yield places
