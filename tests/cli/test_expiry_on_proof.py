@@ -15,12 +15,13 @@ import pytest
 
 from backstay import errors
 from backstay.backups.create import create
-from backstay.backups.create.comparison import Comparer
-from backstay.backups.plain import breaks
 from backstay.backups.plain.destination import Destination, examine
+from backstay.backups.plain.ledger import digest_of
 from backstay.blobs.local import LocalStore
 from backstay.formats.comparison import Comparison, Outcome
 from backstay.formats.recovery_record import RecoveryRecord
+from backstay.history import break_holds
+from backstay.history.break_check import BreakCheck
 from backstay.history.chain import has_witness
 from backstay.history.fingerprint import fingerprint_of
 from backstay.history.last_backups import LastBackups
@@ -117,7 +118,7 @@ def test_a_reverted_host_reports_a_break_each_time(cli: RepositoryCli) -> None:
 
 
 @pytest.mark.parametrize(
-    "step", [(create, "back_up"), (Comparer, "finish"), (LastBackups, "add")], ids=lambda step: step[1]
+    "step", [(create, "back_up"), (BreakCheck, "finish"), (LastBackups, "add")], ids=lambda step: step[1]
 )
 @pytest.mark.parametrize("is_first", [False, True])
 def test_a_killed_run_is_no_break_and_leaves_nothing_behind(
@@ -134,7 +135,7 @@ def test_a_killed_run_is_no_break_and_leaves_nothing_behind(
 
 def test_a_loss_is_found_on_both_sides_of_a_killed_run(cli: RepositoryCli) -> None:
     first = back_up(cli, filled(20))
-    with killed_in(Comparer, "finish"):
+    with killed_in(BreakCheck, "finish"):
         back_up(cli, filled(30, b"other"))
     back_up(cli, Cluster(), status=3)
     _, killed, _ = (point["id"] for point in cli.json("list", cli.place))
@@ -426,7 +427,9 @@ def test_plain_files_of_a_reverted_host_stay_until_the_hold_is_deleted(cli: Repo
 def test_a_second_machine_does_not_hide_that_etcd_was_reverted_behind_its_plain_files(
     cli: RepositoryCli, etcd: Etcd, monkeypatch: pytest.MonkeyPatch, members: int
 ) -> None:
-    monkeypatch.setattr(breaks, "has_witness", lambda *given: has_witness(*given[:2], given[2] * members, *given[3:]))
+    monkeypatch.setattr(
+        break_holds, "has_witness", lambda *given: has_witness(*given[:2], given[2] * members, *given[3:])
+    )
     files, own, laptop = Files(cli, etcd), cli.state, cli.directory / "laptop"
     files.keep_last = 9
     with Etcd(in_process=True) as earlier:
@@ -455,7 +458,7 @@ def test_recoveries_end_the_hold_of_a_plain_file_unless_they_run_on_a_spare(
         client.kv.delete_range(b"/shop")
         files.rotate(status=3)
         client.kv.put(b"/shop", b"value")
-    digest, recoveries = breaks.digest_of(record), []
+    digest, recoveries = digest_of(record), []
     recovery = RecoveryRecord(member="", source_revision=9, raised_to=9, files=(digest,), continued=(digest,))
     monkeypatch.setattr(
         "backstay.backups.plain.run.fingerprint_of",

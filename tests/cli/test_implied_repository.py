@@ -85,7 +85,7 @@ def host(
     monkeypatch.chdir(tmp_path)
     if lineages:
         unused = iter(lineages)
-        monkeypatch.setattr("backstay.backups.create.continuity.lineage_id", lambda *_: next(unused))
+        monkeypatch.setattr("backstay.backups.create.lineage_choice.lineage_id", lambda *_: next(unused))
     with Etcd(in_process=True) as etcd:
         yield Host(tmp_path, etcd, capsys)
 

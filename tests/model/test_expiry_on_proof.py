@@ -231,7 +231,9 @@ class World:
             return
         lineage, first, last = found.other.partition("-")[0], _sequence(found.other), _sequence(new.id)
         later = {name for name in self.waiting() if name.startswith(lineage) and first < _sequence(name) < last}
-        broken = find_break(new.state, host.last.state, "") if found.outcome is Outcome.BREAK and host.last else None
+        broken = (
+            find_break(new.state, host.last.state, "", 0.5) if found.outcome is Outcome.BREAK and host.last else None
+        )
         self.holds.append(Hold({found.other, *later}, new.time, is_deletion=bool(broken and broken.kind.is_deletion)))
         self.alerts += 1
 

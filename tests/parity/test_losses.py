@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 from unittest import mock
 
@@ -12,8 +13,6 @@ from backstay import errors
 from backstay.blobs.local import LocalStore
 from backstay.history.last_backups import LastBackups
 from tests.support.backups.both_places import BREAK, NOT_BACK, UNCOMPARED, BothPlaces, Seen, both_places
-
-FAULT = pytest.mark.xfail(strict=True, reason="the two kinds of place have their own sequences")
 
 
 @pytest.fixture
@@ -27,6 +26,10 @@ def places(tmp_path: Path) -> Iterator[BothPlaces]:
         yield places
 
 
+def without_room() -> AbstractContextManager[object]:
+    return mock.patch.object(LastBackups, "begin", side_effect=errors.TARGET_FULL.error("the rest is etcd's"))
+
+
 @pytest.mark.parametrize("disk", [None, "old"])
 def test_a_lost_disk_is_a_break_until_a_person_accepts_it(places: BothPlaces, disk: str | None) -> None:
     places.start_on(disk)
@@ -38,7 +41,6 @@ def test_a_lost_disk_is_a_break_until_a_person_accepts_it(places: BothPlaces, di
     places.expect()
 
 
-@FAULT
 @pytest.mark.parametrize("is_compacted", [False, True])
 @pytest.mark.parametrize("disk", [None, "old"])
 def test_a_break_ends_when_the_disk_is_back(places: BothPlaces, disk: str | None, is_compacted: bool) -> None:
@@ -55,7 +57,6 @@ def test_a_break_ends_when_the_disk_is_back(places: BothPlaces, disk: str | None
     places.expect(BREAK, held=[3])
 
 
-@FAULT
 def test_the_writes_on_a_wrong_disk_are_held_when_the_right_one_is_back(places: BothPlaces) -> None:
     places.start_on("old")
     places.put([100])
@@ -89,6 +90,17 @@ def test_a_break_stays_if_the_disk_is_back_without_most_keys(places: BothPlaces)
     places.delete(range(20))
     places.night()
     places.expect(BREAK, held=[1])
+
+
+def test_a_break_stays_until_the_host_can_remember_that_the_disk_is_back(places: BothPlaces) -> None:
+    places.start_on("old")
+    places.night()
+    places.start_on("good")
+    with without_room():
+        places.night()
+    places.expect(BREAK, held=[1])
+    places.night()
+    places.expect()
 
 
 def test_a_deletion_ends_with_its_own_keys_and_not_with_new_ones(places: BothPlaces) -> None:
@@ -140,7 +152,6 @@ def test_a_recovery_on_a_spare_machine_ends_no_break(places: BothPlaces) -> None
     places.expect(BREAK, held=[1])
 
 
-@FAULT
 def test_only_a_person_ends_the_hold_of_a_person(places: BothPlaces) -> None:
     places.hosts.must("hold", "add", "near", "--reason", "audit")
     (record,) = places.root.glob("files/*.json")
@@ -162,7 +173,6 @@ def test_a_second_host_does_not_report_an_accepted_break_again(places: BothPlace
     places.expect()
 
 
-@FAULT
 def test_a_break_of_two_hosts_ends_when_each_has_found_its_data(places: BothPlaces) -> None:
     places.admit("cp2")
     places.put([25])
@@ -195,7 +205,7 @@ def test_a_hold_that_the_storage_refuses_is_stored_by_the_next_backup(places: Bo
 
 def test_keys_that_only_an_unremembered_backup_has_are_missed(places: BothPlaces) -> None:
     places.put(range(100, 140))
-    with mock.patch.object(LastBackups, "begin", side_effect=errors.TARGET_FULL.error("the rest is etcd's")):
+    with without_room():
         places.night()
     places.delete(range(100, 140))
     places.night()
@@ -211,7 +221,7 @@ def test_a_host_that_keeps_no_memory_holds_the_backup_before_a_deletion(places: 
 
 @pytest.mark.parametrize(
     ("limit", "deleted", "findings"),
-    [(50, 20, [UNCOMPARED]), pytest.param(90, 20, [], marks=FAULT), pytest.param(10, 5, [UNCOMPARED], marks=FAULT)],
+    [(50, 20, [UNCOMPARED]), (90, 20, []), (10, 5, [UNCOMPARED])],
 )
 def test_max_key_loss_counts_after_a_host_has_lost_its_fingerprints(
     places: BothPlaces, limit: int, deleted: int, findings: list[str]

@@ -1,5 +1,8 @@
 """Decides how two states of an etcd are related. No other package has a rule of its own for that.
 
+break_check       the sequence around each new backup: recall, compare, note, hold, release, remember
+ledger            what that sequence needs of a repository, or of a folder of plain files
+break_holds       which backups it holds; `releases` has when a hold ends
 fingerprint       what a comparison needs of one state: numbers and hashes, but no key and no value
 fingerprint_file  a fingerprint as bytes
 relation          `compare`: same, ahead, behind, diverged, unrelated or unknown

@@ -13,8 +13,7 @@ from backstay.formats.break_kind import BreakKind
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import Fingerprint, KeyKind
 from backstay.history.key_loss import KeyCount, describe_fall, has_fallen, has_keys_back, has_lost_keys
-from backstay.history.relation import may_continue, missing_keys
-from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.history.relation import compare, has_revision_of, last_common_write, may_continue, missing_keys
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +36,7 @@ def find_break(
     state: Fingerprint,
     backup: Fingerprint,
     backup_id: str,
-    max_key_loss: float = MAX_KEY_LOSS,
+    max_key_loss: float,
     between: Iterable[KeyCount] = (),
 ) -> Break | None:
     """The break between `backup` and the later `state`; None if there is none, or if a person has chosen it in a recovery.
@@ -66,6 +65,33 @@ def find_fall(state: Fingerprint, keys: int | None, max_key_loss: float) -> Brea
         return None
     kind = BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST
     return Break(kind, f"users' keys fell from {keys} to {state.counted_keys}")
+
+
+def continues_whole(state: Fingerprint, older: Fingerprint, max_key_loss: float) -> bool:
+    """Whether etcd went from `older` to `state` by writes alone, and has not lost many keys."""
+    if older.is_empty or state.recoveries_since(older):
+        return False
+    return compare(state, older).contains and not has_lost_keys(state, older, max_key_loss)
+
+
+def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Fingerprint], max_key_loss: float) -> bool:
+    """Whether `state` contains the backup that is `held` for a break. `since` has the backups between the two.
+
+    An old disk may seem to continue the backup too, once it has passed and compacted the lost revisions. So after a compaction,
+    `state` must show the last write of a user. Or it has regained a lost write, and no key of a user was created after that one.
+    """
+    if held.keys is None or not continues_whole(state, held, max_key_loss):
+        return False
+    if has_revision_of(state, held):
+        return True
+    keys = held.keys
+    common = last_common_write(state, held)
+    modified_later = {key for key, revision in zip(keys.hashes, keys.mod_revisions, strict=True) if revision > common}
+    if modified_later.isdisjoint(keys.hashes_of(KeyKind.USER, KeyKind.USER_EXPIRING)):
+        return True
+    created_later = {key for key, revision in zip(keys.hashes, keys.create_revisions, strict=True) if revision > common}
+    has_regained = common > max((last_common_write(later, held) for later in since), default=common)
+    return has_regained and created_later.isdisjoint(key for key, _ in keys.followed_keys())
 
 
 def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Finding, ...]:

@@ -23,6 +23,13 @@ BACKUP_UNCOMPARED = declare(
     "compare it with etcd: `sudo backstay recover --plan --identity FILE`. If nothing is missing, release it with `backstay hold "
     "remove REPO ID --reason TEXT`; beside plain files, create the empty file NAME.released",
 )
+BACKUP_NOT_REMEMBERED = declare(
+    "backup-not-remembered",
+    Severity.WARNING,
+    "The backup is complete, but this host could not update its state directory. So the next backup may store all data again, "
+    "instead of only the changes.",
+    "make room on the disk of the state directory, or allow this user to write to that directory",
+)
 
 
 class Gap(NamedTuple):

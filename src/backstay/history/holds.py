@@ -100,12 +100,6 @@ def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str
     )
 
 
-AFTER_UNHELD_BREAK = (
-    "to get the data back, run `sudo backstay recover` on etcd's host; if the change was intended, make a backup, and remove "
-    "the hold that it sets"
-)
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenHold:
     """A hold about which nobody has decided. `source` is its `backup` as --from takes it."""

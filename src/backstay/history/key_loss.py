@@ -6,14 +6,13 @@ unnoticed if as many new keys hide it. A fall is only a suspicion: a deleted nam
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from itertools import pairwise
 from typing import NamedTuple
 
 from backstay.history.fingerprint import Fingerprint, KeyKind
 from backstay.history.relation import missing_keys
-from backstay.policy.key_loss import MAX_KEY_LOSS
 
 _NAMED_RESOURCES = 3
 _MOST_COUNTS = 500
@@ -28,8 +27,12 @@ class KeyCount(NamedTuple):
     keys: int
 
 
+CountsSince = Callable[[datetime], Iterable[KeyCount]]
+"""Yields the counts of a cluster's backups after a time. It reads nothing until the first one is needed."""
+
+
 def has_lost_keys(
-    state: Fingerprint, earlier: Fingerprint, max_key_loss: float = MAX_KEY_LOSS, between: Iterable[KeyCount] = ()
+    state: Fingerprint, earlier: Fingerprint, max_key_loss: float, between: Iterable[KeyCount] = ()
 ) -> bool:
     """Whether the number of counted keys has fallen by more than `max_key_loss` from `earlier` to `state`.
 

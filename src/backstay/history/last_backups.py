@@ -29,7 +29,7 @@ from backstay.history.deletion_files import DeletionFiles
 from backstay.history.deletions import FollowedDeletion, count_missing, find_deletion
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.fingerprint_file import decoding_json, encode_fingerprint, read_fingerprint, read_header
-from backstay.history.key_loss import KeyCount, has_lost_keys, with_count
+from backstay.history.key_loss import CountsSince, KeyCount, has_lost_keys, with_count
 from backstay.history.proof import StoredBackup
 from backstay.history.relation import compare, may_continue
 from backstay.https.loopback import is_loopback
@@ -157,7 +157,7 @@ def break_after_last(
     remembered: Sequence[LastBackup],
     before: Fingerprint,
     max_key_loss: float,
-    counts_since: Callable[[datetime], Iterable[KeyCount]],
+    counts_since: CountsSince,
 ) -> tuple[LastBackup, Break | None]:
     """The break in `state`, if any, and the backup that it follows. `before` is the fingerprint of the last `remembered` one.
 

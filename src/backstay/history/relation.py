@@ -52,7 +52,7 @@ def compare(state: Fingerprint, other: Fingerprint) -> Relation:
         is_possible = _may_follow(other, state, _overlap(other, state))
     if not is_possible:
         return Relation.DIVERGED if overlap.has_witness else Relation.UNRELATED
-    if not overlap.has_witness and not _has_revision_of(state, other):
+    if not overlap.has_witness and not has_revision_of(state, other):
         return Relation.UNKNOWN
     return Relation.SAME if state.revision == other.revision else Relation.AHEAD
 
@@ -70,6 +70,19 @@ def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
         return 0
     present = set(state.keys.hashes)
     return sum(key not in present for key in other.keys.hashes_of(*LASTING))
+
+
+def last_common_write(state: Fingerprint, other: Fingerprint) -> int:
+    """The highest revision at which a key of both states was created or last modified in both; 0 if none is known."""
+    own, others = state.keys, other.keys
+    if own is None or others is None:
+        return 0
+    positions = {key: at for at, key in enumerate(others.hashes)}
+    last = 0
+    for key, created, modified in zip(own.hashes, own.create_revisions, own.mod_revisions, strict=True):
+        if (at := positions.get(key)) is not None and others.create_revisions[at] == created:
+            last = max(last, modified if others.mod_revisions[at] == modified else created)
+    return last
 
 
 def unique_keys(state: Fingerprint, others: Iterable[Fingerprint]) -> int | None:
@@ -141,7 +154,7 @@ def _pairs(old: RecordIndex, new: RecordIndex, revision: int, overlap: _Overlap)
     overlap.only_earlier.extend(range(at_old, len(old.mains)))
 
 
-def _has_revision_of(later: Fingerprint, earlier: Fingerprint) -> bool:
+def has_revision_of(later: Fingerprint, earlier: Fingerprint) -> bool:
     """Whether `later` can still be read at the revision of `earlier`, so that the two can be compared completely."""
     return later.records is not None and earlier.records is not None and later.compact_revision <= earlier.revision
 
@@ -161,7 +174,7 @@ def _revisions_fit(later: Fingerprint, earlier: Fingerprint) -> bool:
         return earlier.revision <= recoveries[0].source_revision and later.raised_to <= recoveries[-1].raised_to
     if later.raised_to > earlier.revision:
         return False
-    if _has_revision_of(later, earlier) or later.raft_index is None or earlier.raft_index is None:
+    if has_revision_of(later, earlier) or later.raft_index is None or earlier.raft_index is None:
         return True
     # Each revision takes a raft entry. etcd 3.5.0 to 3.5.2 may store the index of an entry before its effect.
     return later.revision - earlier.revision <= max(0, later.raft_index - earlier.raft_index + 1)
@@ -178,7 +191,7 @@ def _compaction_explains(later: Fingerprint, earlier: Fingerprint, overlap: _Ove
             return False
     if overlap.only_earlier and old.mains[overlap.only_earlier[-1]] > later.compact_revision:
         return False
-    if not overlap.only_earlier or earlier.keys is None or not _has_revision_of(later, earlier):
+    if not overlap.only_earlier or earlier.keys is None or not has_revision_of(later, earlier):
         return True
     # Each key that existed then must still be readable at that revision.
     removed = {old.keys[at]: old.mains[at] for at in overlap.only_earlier}

@@ -13,7 +13,6 @@ from backstay.history.chain import Measures, before_gaps
 from backstay.history.findings import Gap, forgetful_findings, uncompared_findings
 from backstay.history.last_backups import LastBackup
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
-from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.archive.reader import has_taken_over
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue
 from backstay.repository.lineage.lineage_ids import is_of_other_cluster
@@ -145,8 +144,8 @@ def gap_findings(
     catalogue: Catalogue,
     name: str,
     cluster: str,
-    remembered: Sequence[LastBackup] = (),
-    max_key_loss: float = MAX_KEY_LOSS,
+    remembered: Sequence[LastBackup],
+    max_key_loss: float,
 ) -> tuple[Finding, ...]:
     """A finding for each of the `points_before_gaps` with a sign of loss, and one if a host keeps no memory.
 

@@ -20,7 +20,6 @@ from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import uncompared_points
 from backstay.host.discovery import discover
-from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap.old_cluster import own_member
 from backstay.repository.lineage.catalogue import DAMAGE, facts_of, listed_manifests, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
@@ -31,7 +30,7 @@ from backstay.repository.retention.break_holds import open_breaks
 from backstay.repository.retention.pins import reserved
 from backstay.resolve.clusters import host_root
 from backstay.resolve.repositories import Access, opened_repository, read_root_key, state_of
-from backstay.resolve.retention_policy import with_entry_of
+from backstay.resolve.retention_policy import max_key_loss_of, with_entry_of
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of
 from backstay.telemetry import Progress, Reporter, SilentReporter
@@ -111,8 +110,7 @@ def release_continued(
     for position, point in enumerate(catalogue.points):
         if point.id not in waiting:
             continue
-        configured = access.named.configuration.clusters.get(point.cluster) if access.named is not None else None
-        limit = MAX_KEY_LOSS if configured is None else configured.max_key_loss
+        limit = max_key_loss_of(access, point.cluster)
         later = [at for at, other in enumerate(catalogue.points) if at > position and other.cluster == point.cluster]
         for at in dict.fromkeys((*later[:1], *later[-1:])):
             earlier = state_in(position)

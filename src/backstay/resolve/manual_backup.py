@@ -186,7 +186,9 @@ class ManualBackup:
         remembered = state_of(self._access, repository).last_backups(cluster).read()
         if not remembered or remembered[-1].number <= _NEW_STATE:
             with suppress(errors.BackstayError):  # the backup exists, and `status` reports the error
-                return gap_findings(repository, read_catalogue(repository), name, cluster, remembered)
+                return gap_findings(
+                    repository, read_catalogue(repository), name, cluster, remembered, self.settings.max_key_loss
+                )
         return ()
 
 

@@ -13,6 +13,7 @@ from backstay.config.model import Cluster, Form
 from backstay.config.parser import load
 from backstay.config.search_path import find
 from backstay.config.sections import location_key
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
@@ -35,7 +36,7 @@ class ConfiguredPolicy:
     others: tuple[str, ...]
 
 
-def with_entry_of(location: str, access: Access) -> Access:
+def with_entry_of(location: str, access: Access, form: Form = Form.REPOSITORY) -> Access:
     """`access` with the entry of backstay.toml that has this location, so that a repository has one policy under both its names."""
     if access.named is not None:
         return access
@@ -45,9 +46,15 @@ def with_entry_of(location: str, access: Access) -> Access:
         wanted = location_key(location if "://" in location else str(Path(location).absolute()))
     except (errors.BackstayError, OSError):
         return access
-    entries = (entry for entry in configuration.repositories.values() if entry.form is Form.REPOSITORY)
+    entries = (entry for entry in configuration.repositories.values() if entry.form is form)
     entry = next((entry for entry in entries if location_key(entry.location) == wanted), None)
     return access if entry is None else replace(access, named=Named(entry, configuration, file))
+
+
+def max_key_loss_of(access: Access, cluster: str) -> float:
+    """The `max_key_loss` of `cluster` in the backstay.toml that names the repository; without one, the default."""
+    configured = access.named.configuration.clusters.get(cluster) if access.named is not None else None
+    return MAX_KEY_LOSS if configured is None else configured.max_key_loss
 
 
 def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:

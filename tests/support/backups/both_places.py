@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import NamedTuple
 from unittest import mock
 
-from backstay.backups.plain.breaks import digest_of
 from backstay.backups.plain.destination import Destination, examine
+from backstay.backups.plain.ledger import digest_of
 from backstay.blobs.local import LocalStore
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import fingerprint_of

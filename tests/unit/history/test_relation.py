@@ -107,7 +107,7 @@ def test_without_a_witness_nothing_is_known_and_nothing_is_broken(take: Take) ->
     cluster.put(b"/app/0000", b"new")
     cluster.compact(cluster.revision)
     assert compare(take(cluster), earlier) is Relation.UNKNOWN
-    assert find_break(take(cluster), earlier, "5d1c-1") is None
+    assert find_break(take(cluster), earlier, "5d1c-1", 0.5) is None
 
 
 def test_only_a_recorded_recovery_explains_a_raised_revision(take: Take) -> None:
@@ -115,8 +115,8 @@ def test_only_a_recorded_recovery_explains_a_raised_revision(take: Take) -> None
     raised = replace(source, revision=10**9, compact_revision=10**9, raft_index=1)
     recovered = replace(raised, recoveries=(RECOVERY,))
     assert [compare(state, source) for state in (raised, recovered)] == [Relation.DIVERGED, Relation.AHEAD]
-    assert find_break(recovered, rejected, "5d1c-7") is None
-    assert find_break(recovered, rejected, "5d1c-8").kind is BreakKind.OTHER_HISTORY
+    assert find_break(recovered, rejected, "5d1c-7", 0.5) is None
+    assert find_break(recovered, rejected, "5d1c-8", 0.5).kind is BreakKind.OTHER_HISTORY
 
 
 @pytest.mark.parametrize(
@@ -135,7 +135,7 @@ def test_only_lasting_keys_count_as_lost(take: Take, deleted: int, limit: float,
 def test_built_in_keys_do_not_hide_the_loss_of_a_small_cluster(take: Take) -> None:
     cluster = filled(20)
     cluster.write([(b"/registry/clusterroles/%d" % number, b"x") for number in range(50)])
-    broken = find_break(take(without(cluster, 17)), take(cluster), "5d1c-1")
+    broken = find_break(take(without(cluster, 17)), take(cluster), "5d1c-1", 0.5)
     assert broken.kind is BreakKind.KEYS_LOST
     assert "max_key_loss" in str(broken)
     recovered = replace(take(without(cluster, 17)), recoveries=(replace(RECOVERY, keys=70),))

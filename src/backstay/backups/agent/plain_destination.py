@@ -19,27 +19,22 @@ from backstay.backups.agent.plain_state import INTACT, plain_state
 from backstay.backups.assessment.checks import assess
 from backstay.backups.assessment.last_report import save_report
 from backstay.backups.create.settings import BackupSettings
-from backstay.backups.plain.breaks import (
-    SavedState,
-    compare_renamed,
-    gap_findings,
-    released_files,
-    revert_findings,
-    store_compared,
-    stored_counts,
-)
+from backstay.backups.plain.breaks import SavedState, compare_renamed, store_compared
 from backstay.backups.plain.cleanup import clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination, counts_for_schedule, examine, flaw_of_bytes, origin_at
 from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, record_name
+from backstay.backups.plain.gaps import gap_findings
 from backstay.backups.plain.holds import held_file_findings
-from backstay.backups.plain.origin import Origin
+from backstay.backups.plain.ledger import PlainLedger
+from backstay.backups.plain.origin import ANY, Origin
 from backstay.backups.plain.upload import pack
 from backstay.backups.plain.vanished_backups import vanished_findings
 from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.durable import Disk
 from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.history.break_holds import unheld_findings
 from backstay.history.breaks import with_evidence
 from backstay.history.holds import warnings_among
 from backstay.history.key_loss import KeyCount
@@ -177,7 +172,8 @@ class OpenPlainCopy:
             raise uncompared
         for former in self._under_former_names():
             compare_renamed(self._destination, former, saved)
-        gaps = gap_findings(examine(self._destination, self._cluster), copy.name, self._cluster, self._remembered())
+        holdings = examine(self._destination, self._cluster)
+        gaps = gap_findings(holdings, copy.name, self._cluster, self._remembered(), saved.max_key_loss)
         losses = copy.settings.settle_accepted((*with_evidence(self.breaks(), broken), *gaps))
         findings = (*losses, *assessed.findings, *vanished)
         return Stored(parcel.record.file, parcel.record.size, findings=findings, needs_check=bool(vanished))
@@ -196,12 +192,12 @@ class OpenPlainCopy:
             *held_file_findings(self._destination, copy.name, self._cluster, self._last_backups()),
         ]
         if (host := self._last_backups()) is not None:
-            findings += revert_findings(self._destination, copy.name, host)
+            findings += unheld_findings(PlainLedger(self._destination, ANY), host, copy.name)
         return tuple(findings)
 
     def released(self) -> Collection[str]:
         """The names of the backups that a person has given up."""
-        return released_files(self._destination, self._cluster)
+        return PlainLedger(self._destination, self._cluster).accepted()
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Read some backups back and compare their SHA-256, and delete old backups."""
@@ -220,12 +216,20 @@ class OpenPlainCopy:
 
     def state(self, now: datetime) -> CopyState:
         holdings = examine(self._destination, self._cluster)
-        state = plain_state(self._destination, holdings, self._copy.name, self._cluster, self._last_backups(), now)
+        state = plain_state(
+            self._destination,
+            holdings,
+            self._copy.name,
+            self._cluster,
+            self._last_backups(),
+            now,
+            self._copy.settings.max_key_loss,
+        )
         return replace(state, breaks=(*self._former_breaks(), *state.breaks))
 
     def key_counts(self, since: datetime) -> list[KeyCount]:
         """The counts of keys in the backups after `since`."""
-        return list(stored_counts(self._destination, self._cluster, since))
+        return list(PlainLedger(self._destination, self._cluster).counts_since(since))
 
     def _last_backups(self) -> LastBackups | None:
         copy = self._copy

@@ -6,11 +6,13 @@ from datetime import datetime
 
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.repository_state import is_in_future
-from backstay.backups.plain.breaks import gap_findings, revert_findings
 from backstay.backups.plain.destination import Destination, Holdings, uncompared_files
+from backstay.backups.plain.gaps import gap_findings
 from backstay.backups.plain.holds import held_file_findings
-from backstay.backups.plain.origin import Origin
+from backstay.backups.plain.ledger import PlainLedger
+from backstay.backups.plain.origin import ANY, Origin
 from backstay.formats.assessment import NOT_ASSESSED
+from backstay.history.break_holds import unheld_findings
 from backstay.history.last_backups import LastBackups
 from backstay.policy.plain_retention import Whose
 
@@ -19,7 +21,13 @@ ENGINE = "backstay, by the SHA-256 in its .json"
 
 
 def plain_state(
-    destination: Destination, holdings: Holdings, name: str, cluster: Origin, host: LastBackups | None, now: datetime
+    destination: Destination,
+    holdings: Holdings,
+    name: str,
+    cluster: Origin,
+    host: LastBackups | None,
+    now: datetime,
+    max_key_loss: float,
 ) -> CopyState:
     """The state of the backups of `cluster` among the `holdings` of the place `name`. Raises the errors of the storage."""
     recorded = [backup for backup in holdings.backups if backup.has_record]
@@ -42,6 +50,6 @@ def plain_state(
         assessment=dated[0].assessment if dated else NOT_ASSESSED,
         damaged=tuple(file.name for file in own if not file.good and (newest is None or file.saved > newest.saved)),
         future=tuple((file.name, file.saved) for file in own if file.name in waiting and is_in_future(file.saved, now)),
-        breaks=(*breaks, *(revert_findings(destination, name, host) if host is not None else ())),
-        gaps=gap_findings(holdings, name, cluster, host.read() if host is not None else ()),
+        breaks=(*breaks, *(unheld_findings(PlainLedger(destination, ANY), host, name) if host is not None else ())),
+        gaps=gap_findings(holdings, name, cluster, host.read() if host is not None else (), max_key_loss),
     )

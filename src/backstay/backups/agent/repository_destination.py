@@ -35,8 +35,8 @@ from backstay.backups.agent.repository_state import (
     with_comparisons,
 )
 from backstay.backups.agent.scheduled_retention import RetentionResult, mark, merge, recall, sweep
-from backstay.backups.create.continuity import recorded_counts, unheld_break
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.ledger import RepositoryLedger
 from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.backups.restore.verify import Drill, RepositoryVerification, store_verification, verify
 from backstay.backups.retention.object_lock import extend, lock_earlier, lock_merged
@@ -45,8 +45,8 @@ from backstay.backups.retention.policy_check import disputed_points, marks_of, o
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
+from backstay.history.break_holds import unheld_findings
 from backstay.history.breaks import with_evidence
-from backstay.history.holds import AFTER_UNHELD_BREAK, HISTORY_BREAK
 from backstay.history.key_loss import KeyCount
 from backstay.history.repository_holds import hold_findings
 from backstay.history.retained import gap_findings, released_backups
@@ -150,6 +150,7 @@ class OpenRepositoryCopy:
         self._copy = copy
         self._repository = repository
         self._state = state
+        self._ledger = RepositoryLedger(repository, state, copy.cluster, copy.tools.clock, copy.tools.entropy)
         self._new_point = ""
 
     def newest(self, now: datetime) -> datetime | None:
@@ -170,9 +171,7 @@ class OpenRepositoryCopy:
         clusters = (*(last.cluster for last in former), copy.cluster)
         known = self._state.deletion_after
         findings = [one for cluster in clusters for one in hold_findings(self._repository, copy.name, cluster, known)]
-        if unheld := unheld_break(self._repository, self._state, self._copy.cluster):
-            findings.append(HISTORY_BREAK.at(self._copy.name, unheld, remedy=AFTER_UNHELD_BREAK))
-        return tuple(findings)
+        return (*findings, *unheld_findings(self._ledger, self._state.last_backups(copy.cluster), copy.name))
 
     def released(self) -> Collection[str]:
         """The ids of the backups that a person has given up."""
@@ -180,7 +179,7 @@ class OpenRepositoryCopy:
 
     def key_counts(self, since: datetime) -> list[KeyCount]:
         """The counts of keys in the backups after `since`."""
-        return list(recorded_counts(self._repository, self._state, self._copy.cluster, since))
+        return list(self._ledger.counts_since(since))
 
     def extra_backups(self, since: datetime) -> list[ExtraBackup]:
         """The extra backups of this host's history from `since` on, oldest first. The record has their revisions without a key."""
@@ -227,7 +226,10 @@ class OpenRepositoryCopy:
         copy = self._copy
         try:
             remembered = self._state.last_backups(copy.cluster).read()
-            return gap_findings(self._repository, read_catalogue(self._repository), copy.name, copy.cluster, remembered)
+            catalogue = read_catalogue(self._repository)
+            return gap_findings(
+                self._repository, catalogue, copy.name, copy.cluster, remembered, copy.settings.max_key_loss
+            )
         except errors.BackstayError:
             return ()  # the backup exists, and the verdict reports the error
 
@@ -365,7 +367,15 @@ class OpenRepositoryCopy:
         own = [point for point in points if point.lineage not in of_spares]
         state = copy_state_of(own, facts, now, extra_backups(self._repository, own))
         return replace(
-            with_comparisons(state, self._repository, catalogue, self._copy.name, self._copy.cluster, remembered),
+            with_comparisons(
+                state,
+                self._repository,
+                catalogue,
+                self._copy.name,
+                self._copy.cluster,
+                remembered,
+                self._copy.settings.max_key_loss,
+            ),
             points=len(points),
             disputed=disputed,
             name_conflict=shared,

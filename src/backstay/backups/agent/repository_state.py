@@ -40,9 +40,10 @@ def with_comparisons(
     name: str,
     cluster: str,
     remembered: Sequence[LastBackup],
+    max_key_loss: float,
 ) -> CopyState:
     """`state` with the backups of `cluster` that nothing was compared with. `name` is the repository as the user types it."""
-    gaps = gap_findings(repository, catalogue, name, cluster, remembered)
+    gaps = gap_findings(repository, catalogue, name, cluster, remembered, max_key_loss)
     before_gaps = (
         {point.id for point in points_before_gaps(repository, catalogue, cluster, remembered)} if gaps else set()
     )

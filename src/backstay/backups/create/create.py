@@ -1,30 +1,27 @@
 """Makes one backup in a repository, for `run`, `backup`, `repair`, `recover` and the archive.
 
-inspect   check structure, records and HashKV; refuse an unsound store
-compute   find the records to keep and their digests; build and hash the canonical file, without writing it (`changed_records`)
-assess    judge whether the backup is current, readable and complete (`backups.assessment`)
-commit    write the runs, the companions and the manifest (`repository.points.writer`)
-hold      keep the backup before this one, if this one does not continue it (`comparison`)
-remember  store the memory of this point, which makes the next backup incremental
-lock      let the storage refuse to delete the new objects
+`create_backup` and `_commit` are the outline, and the steps follow them in their order.
 """
 
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterable
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import datetime
 from itertools import pairwise
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.archive.root_backup import archive_directory, expect_archive, put_root
 from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
-from backstay.backups.assessment.checks import assess
+from backstay.backups.assessment.checks import Assessed, assess
 from backstay.backups.assessment.last_report import save_report
-from backstay.backups.create.comparison import BACKUP_NOT_REMEMBERED, Comparer
-from backstay.backups.create.continuity import first_lineage
+from backstay.backups.create.changed_records import Computed
+from backstay.backups.create.comparison import break_check
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.ledger import RepositoryLedger
+from backstay.backups.create.lineage_choice import first_lineage, lineage_change
 from backstay.backups.create.live_snapshot import BackupSource, ReadCluster
 from backstay.backups.create.recovery_entries import recovery_entries
 from backstay.backups.create.renamed_clusters import retire_former_names
@@ -43,17 +40,21 @@ from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Buffer, Leaf
 from backstay.formats.encryption_metadata import decode_sealing_note
 from backstay.formats.hashkv import CURRENT_RULE
+from backstay.history.break_check import BreakCheck
 from backstay.history.breaks import Break
+from backstay.history.findings import BACKUP_NOT_REMEMBERED
+from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
+from backstay.history.ledger import Compared
 from backstay.repository import compression, object_names
 from backstay.repository.compression import BASE_LEVEL, pack
 from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.commit import require_seen
-from backstay.repository.lineage.lineage_ids import lineage_id
+from backstay.repository.lineage.lineage_ids import lineage_of
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.lineage.public_facts import PublicFacts
 from backstay.repository.notes.tags import EXTRA_TAG, put_tag
-from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
+from backstay.repository.points.companions import CompanionsDraft, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.incremental import newest_lineage
 from backstay.repository.points.store_keys import with_store_keys
@@ -142,6 +143,11 @@ class BackupTarget:
     clock: Clock
     entropy: Entropy
 
+    @property
+    def ledger(self) -> RepositoryLedger:
+        """The backups and holds of the cluster."""
+        return RepositoryLedger(self.repository, self.state, self.settings.cluster, self.clock, self.entropy)
+
 
 def create_backup(
     target: BackupTarget, source: BackupSource, options: BackupOptions, progress: Progress
@@ -166,6 +172,54 @@ def create_backup(
     return replace(report, findings=(*report.findings, *unlocked))
 
 
+def _commit(
+    target: BackupTarget, source: BackupSource, store: OpenedStore, options: BackupOptions, progress: Progress
+) -> BackupReport:
+    began = target.clock.monotonic()
+    key = trusted_key(target.repository, target.state)
+    content = _read(source, store, target.settings, progress)
+    check = break_check(target.ledger, target.settings)
+    found = _compare(target, check, content, options)
+    point = _write(target, key, content, found, options, progress)
+    check.finish(found, point.manifest.id, target.clock.now())
+    unremembered = _remember(target, point, content)
+    if not found.is_overtaken:
+        _tell_archive(target.state, point, store)
+    seconds = target.clock.monotonic() - began
+    _record(target.repository, key, point.manifest, found, seconds)
+    findings = _findings(target.repository, point.manifest, content, (*check.findings, *unremembered))
+    return BackupReport(point, seconds, findings, check.broken)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Content:
+    """An open source, and what was computed from it. It is the same for every repository."""
+
+    source: BackupSource
+    store: OpenedStore
+    hash_kv: HashFacts
+    assessed: Assessed
+    computed: Computed
+    fingerprint: Fingerprint
+
+
+def _read(source: BackupSource, store: OpenedStore, settings: BackupSettings, progress: Progress) -> _Content:
+    """Refuse an unsound store, assess it, and compute the records to keep."""
+    hash_kv = _prove(source, store, progress)
+    progress.begin("computing the file", None)
+    assessed = assess(source, store, settings)
+    if native.absent is None:
+        source.computing.fingerprint(store)  # while a thread still builds the file
+    return _Content(
+        source=source,
+        store=store,
+        hash_kv=hash_kv,
+        assessed=assessed,
+        computed=source.computing.of(store),
+        fingerprint=source.computing.fingerprint(store),
+    )
+
+
 def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> HashFacts:
     """The HashKV of a sound store. A snapshot that `save` has just proven is not inspected again."""
     if isinstance(source, ReadCluster):
@@ -185,91 +239,81 @@ def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> Hash
     return HashFacts(proven.hash, proven.revision, proven.compact_revision)
 
 
-def _commit(
-    target: BackupTarget, source: BackupSource, store: OpenedStore, options: BackupOptions, progress: Progress
-) -> BackupReport:
-    repository, state, settings = target.repository, target.state, target.settings
-    cluster, clock, entropy = settings.cluster, target.clock, target.entropy
-    began = clock.monotonic()
-    key = trusted_key(repository, state)
-    hash_kv = _prove(source, store, progress)
-    progress.begin("computing the file", None)
-    companions, assessment, assessed = assess(source, store, settings)
-    if native.absent is None:
-        source.computing.fingerprint(store)  # while a thread still builds the file
-    classification, built = source.computing.of(store)
-    fingerprint = source.computing.fingerprint(store)
-    now = options.taken or clock.now()
-    memory = state.memory(cluster)
-    if memory is None or options.rule.reason(memory, now):
-        require_room_for_base(store.database.buffer, built.size, source.scratch, repository.store.location)
-    cluster_id = source.described.get("cluster", "")
-    remembered = state.last_backups(cluster).read()
+def _compare(target: BackupTarget, check: BreakCheck, content: _Content, options: BackupOptions) -> Compared:
+    """Compare the content with the last backup of this host. The new backup gets its time here, and its id when it is written."""
     new = LastBackup(
         id="",
         name="",
-        cluster=cluster,
-        location=repository.store.location,
-        time=now,
-        members=members_of(store),
-        state=fingerprint,
-        cluster_id=cluster_id,
-        endpoint=source.described.get("endpoint", ""),
+        cluster=target.settings.cluster,
+        location=target.repository.store.location,
+        time=options.taken or target.clock.now(),
+        members=members_of(content.store),
+        state=content.fingerprint,
+        cluster_id=content.source.described.get("cluster", ""),
+        endpoint=content.source.described.get("endpoint", ""),
         is_extra=options.is_extra,
     )
-    comparer = Comparer(repository, state, cluster, settings.max_key_loss, clock, entropy, settings.counts_elsewhere)
-    # The data of a stale snapshot may be of any age, so it is no break if the last backup has overtaken it.
-    read_since = datetime.min.replace(tzinfo=UTC) if assessment.is_stale else options.began or now
-    compared = comparer.begin(new, memory, read_since)
-    continuity = compared.continuity
-    if memory is not None and compared.adopted_lineage not in ("", memory.lineage):
-        memory = None
-    lineage = ""
-    if memory is None and continuity.differs:  # an emptied etcd has the cluster id of the history that it has left
-        lineage = continuity.lineage or lineage_id(entropy(8), cluster_id)
-    elif memory is None:
-        lineage = first_lineage(repository, fingerprint, cluster, cluster_id, entropy)
-    patience = PATIENCE_SECONDS if options.waits_for_archive else 0.0
-    draft = BackupDraft(
-        cluster,
-        FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
-        hash_kv,
-        with_store_keys(source.described, _store_keys(store)),
-        options.tags,
-        None if companions is None else CompanionsDraft(companions, state.companions(cluster)),
-        lineage=lineage,
-        differs=options.differs or continuity.differs,
-        next_lineage=continuity.lineage,
-        public=PublicFacts(comparison=compared.comparison, assessment=assessment, extra=options.is_extra),
-        archived=SpooledHistory(archive_directory(state.directory, cluster), repository, clock, patience),
-    )
+    began = options.began or new.time
+
+    def may_be_ahead(last: LastBackup) -> bool:
+        return content.assessed.assessment.is_stale or began < last.time <= target.clock.now()
+
+    return check.begin(new, seed=f"{target.state.directory} {new.time}", may_be_ahead=may_be_ahead)
+
+
+def _write(
+    target: BackupTarget,
+    key: SigningKey,
+    content: _Content,
+    found: Compared,
+    options: BackupOptions,
+    progress: Progress,
+) -> CommittedPoint:
+    """Write the runs, the companions and the manifest. Only then does the backup exist.
+
+    The memory of the last point ends with this function, before the new one is stored: with millions of records, each is large.
+    """
+    repository, state, entropy = target.repository, target.state, target.entropy
+    now = found.new.time
+    scratch = content.source.scratch
+    memory = state.memory(target.settings.cluster)
+    if memory is None or options.rule.reason(memory, now):
+        size = content.computed.file.size
+        require_room_for_base(content.store.database.buffer, size, scratch, repository.store.location)
+    if memory is not None and lineage_of(found.interrupted) not in ("", memory.lineage):
+        memory = None  # a killed run has left that lineage
+    draft = _draft(target, content, found, options, has_memory=memory is not None)
     epoch = state.epoch(repository, now, entropy)
     # A new day makes no extra backup a full one, after which this host would drop the key of last night's backup.
     rule = replace(options.rule, kept_epochs=state.kept_epochs(repository) if options.is_extra else ())
-    writer = Writer(key, epoch, now, entropy, source.scratch, progress, rule)
-    committed = back_up(repository, store, classification, draft, memory, writer)
-    memory = None  # free the old memory before the new one is stored: with millions of records, each is large
-    if options.is_extra and committed.manifest.format == FORMAT_1:
-        put_tag(repository, [committed.manifest], EXTRA_TAG, key, now=now, entropy=entropy)
-    comparer.finish(compared, committed.manifest)
-    forgotten = _remember(state, committed, companions, entropy)
-    save_report(settings.report_file, assessed, committed.manifest.id)
-    if not continuity.is_overtaken:
-        _tell_archive(state, committed, store)
-    unstored = {finding.code: finding for finding in (*comparer.findings, *forgotten)}
-    findings = (*assessed.findings, *_missing_slots(repository, committed.manifest), *unstored.values())
-    seconds = clock.monotonic() - began
-    recoveries = recovery_entries(repository, committed.manifest, fingerprint, remembered)
-    record_backup(
-        repository,
-        committed.manifest,
-        key,
-        seconds=seconds,
-        keys=new.recorded_keys(is_break=continuity.broken is not None),
-        revision=fingerprint.revision,
-        others=recoveries,
+    writer = Writer(key=key, epoch=epoch, now=now, entropy=entropy, spill=scratch, progress=progress, rule=rule)
+    point = back_up(repository, content.store, content.computed.classification, draft, memory, writer)
+    if options.is_extra and point.manifest.format == FORMAT_1:
+        put_tag(repository, [point.manifest], EXTRA_TAG, key, now=now, entropy=entropy)
+    return point
+
+
+def _draft(
+    target: BackupTarget, content: _Content, found: Compared, options: BackupOptions, *, has_memory: bool
+) -> BackupDraft:
+    repository, state, cluster = target.repository, target.state, target.settings.cluster
+    file = content.computed.file
+    companions = content.assessed.companions
+    change = lineage_change(found, repository.id, target.settings.max_key_loss)
+    patience = PATIENCE_SECONDS if options.waits_for_archive else 0.0
+    return BackupDraft(
+        cluster=cluster,
+        file=FileFacts(file.pages_sha256, file.size, file.page_size, file.hash),
+        hash_kv=content.hash_kv,
+        source=with_store_keys(content.source.described, _store_keys(content.store)),
+        tags=options.tags,
+        companions=None if companions is None else CompanionsDraft(companions, state.companions(cluster)),
+        lineage="" if has_memory else first_lineage(repository, found.new, change, target.entropy),
+        differs=options.differs or change.reason,
+        next_lineage=change.lineage,
+        public=PublicFacts(comparison=found.comparison, assessment=content.assessed.assessment, extra=options.is_extra),
+        archived=SpooledHistory(archive_directory(state.directory, cluster), repository, target.clock, patience),
     )
-    return BackupReport(committed, seconds, findings, comparer.broken)
 
 
 def _store_keys(store: OpenedStore) -> tuple[str, ...]:
@@ -278,17 +322,19 @@ def _store_keys(store: OpenedStore) -> tuple[str, ...]:
     return decode_sealing_note(note).names if note is not None else ()
 
 
-def _remember(
-    state: WriterState, committed: CommittedPoint, companions: CompanionSet | None, entropy: Entropy
-) -> tuple[Finding, ...]:
+def _remember(target: BackupTarget, committed: CommittedPoint, content: _Content) -> tuple[Finding, ...]:
     """Remember a point. A failure is only a finding: as an error, it would make the host repeat the backup again and again."""
+    state = target.state
+    companions = content.assessed.companions
+    state.keep_holds(target.repository)
+    save_report(target.settings.report_file, content.assessed.report, committed.manifest.id)
     try:
         state.see(committed.manifest)
         state.remember(committed.memory)
         for run in committed.manifest.of_kind(ObjectClass.COMPANIONS):
             if companions is not None:
                 stored = StoredCompanions(companions.digest, committed.memory.base.name, run)
-                state.remember_companions(committed.manifest.cluster, stored, entropy)
+                state.remember_companions(committed.manifest.cluster, stored, target.entropy)
     except errors.BackstayError as problem:
         return (BACKUP_NOT_REMEMBERED.at(committed.manifest.id, str(problem)),)
     return ()
@@ -302,6 +348,41 @@ def _tell_archive(state: WriterState, committed: CommittedPoint, store: OpenedSt
         with contextlib.suppress(errors.BackstayError):
             records = (record_of(*element) for element in store.elements(revision))
             put_root(LocalDisk(), directory, manifest.lineage, manifest.sequence, revision, records, _store_keys(store))
+
+
+def _record(repository: Repository, key: SigningKey, manifest: Manifest, found: Compared, seconds: float) -> None:
+    """Add the backup to the repository's record, with the recoveries since the last one that a run has finished."""
+    new = found.new
+    record_backup(
+        repository,
+        manifest,
+        key,
+        seconds=seconds,
+        keys=new.recorded_keys(is_break=found.broken is not None),
+        revision=new.state.revision,
+        others=recovery_entries(repository, manifest, new.state, found.finished),
+    )
+
+
+def _findings(
+    repository: Repository, manifest: Manifest, content: _Content, unstored: Iterable[Finding]
+) -> tuple[Finding, ...]:
+    """What the backup lacks, and what could not be stored beside it. One full disk fails several steps, and is told once."""
+    by_code = {finding.code: finding for finding in unstored}
+    return (*content.assessed.report.findings, *_missing_slots(repository, manifest), *by_code.values())
+
+
+def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
+    """A finding for each recipient whose key service did not answer."""
+    there = {object_names.slot_recipient(slot.name) for slot in manifest.slots}
+    return [
+        SLOT_MISSING.at(
+            manifest.id,
+            f"the key service of {recipient.label} did not answer; its public key is {recipient.public}",
+        )
+        for recipient in repository.trust.recipients
+        if manifest.slots and recipient.id not in there
+    ]
 
 
 def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
@@ -340,19 +421,6 @@ def require_ready(repository: Repository, state: WriterState, cluster: str) -> N
     else:
         require_seen(repository, memory.lineage, memory.sequence, memory.head)
     require_writable(repository.store)
-
-
-def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
-    """A finding for each recipient whose key service did not answer."""
-    there = {object_names.slot_recipient(slot.name) for slot in manifest.slots}
-    return [
-        SLOT_MISSING.at(
-            manifest.id,
-            f"the key service of {recipient.label} did not answer; its public key is {recipient.public}",
-        )
-        for recipient in repository.trust.recipients
-        if manifest.slots and recipient.id not in there
-    ]
 
 
 def examine(

@@ -7,8 +7,8 @@ from dataclasses import field
 from datetime import datetime
 from pathlib import Path
 
-from backstay.backups.create.continuity import CountsSince
 from backstay.errors.findings import Finding
+from backstay.history.key_loss import CountsSince
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.repository.points.companions import CompanionSet

@@ -15,6 +15,7 @@ from backstay.blobs.interface import read_all
 from backstay.errors.findings import Finding
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.hold_file import HoldFile, decode_hold_file, encode_hold_file
+from backstay.history.breaks import Break
 from backstay.history.deletions import KEPT_AFTER_RESTORE
 from backstay.history.holds import (
     KeptBackup,
@@ -38,6 +39,24 @@ def held_backups(destination: Destination) -> list[str]:
     """The names of the files with a hold, oldest first. Raises the errors of the storage."""
     names = {blob.name for blob in destination.store.list(PREFIX)}
     return sorted(name for name in names if name + HOLD_SUFFIX in names)
+
+
+def holds_of(destination: Destination, cluster: Origin) -> dict[str, HoldFile]:
+    """The holds of the files that may belong to `cluster`, oldest first. Raises the errors of the storage."""
+    own = (name for name in held_backups(destination) if _is_of(destination, name, cluster))
+    return {name: read_hold(destination, name) for name in own}
+
+
+def put_break_hold(destination: Destination, backup: str, broken: Break) -> None:
+    """Hold `backup`, unless it has a hold. Raises the errors of the storage."""
+    with suppress(errors.BlobExists):
+        destination.store.put(backup + HOLD_SUFFIX, encode_hold_file(HoldFile.of_break(broken.kind, broken.evidence)))
+
+
+def is_held_on_suspicion(destination: Destination, backup: str) -> bool:
+    """Whether the hold of `backup` rests only on the number of keys. Raises the errors of the storage."""
+    hold = read_hold(destination, backup)
+    return hold.is_suspicion or hold.has_most_keys_back
 
 
 def by_name(cluster: Origin) -> Origin:
@@ -89,9 +108,7 @@ def held_file_findings(
 
 def _holds_by_break(destination: Destination, cluster: Origin) -> list[dict[str, HoldFile]]:
     """The holds of one break have the same reason, with the same numbers, and their warning ends together."""
-    own = {
-        name: read_hold(destination, name) for name in held_backups(destination) if _is_of(destination, name, cluster)
-    }
+    own = holds_of(destination, cluster)
     breaks = groupby(own, key=lambda name: (own[name].reason, own[name].has_most_keys_back))
     return [{name: own[name] for name in names} for _, names in breaks]
 

@@ -10,11 +10,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.plain.breaks import SavedState, gap_findings, store_compared
+from backstay.backups.plain.breaks import SavedState, store_compared
 from backstay.backups.plain.cleanup import Cleanup, clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination, examine
 from backstay.backups.plain.file_names import PREFIX, free_time
+from backstay.backups.plain.gaps import gap_findings
 from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.metadata_file import BackupRecord
 from backstay.backups.plain.upload import Parcel, pack
@@ -158,7 +159,7 @@ def _store(
         return Arrival(location, cleanup_failure=uncompared)
     try:
         breaks = with_evidence(warnings_among(held_file_findings(destination, location, parcel.cluster)), broken)
-        breaks += gap_findings(examine(destination, parcel.cluster), location, parcel.cluster, ())
+        breaks += gap_findings(examine(destination, parcel.cluster), location, parcel.cluster, (), saved.max_key_loss)
         cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
     except errors.BackstayError as problem:
         return Arrival(location, cleanup_failure=problem)

@@ -10,9 +10,10 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.plain.breaks import files_before_gaps, is_held_on_suspicion
 from backstay.backups.plain.destination import Destination, examine
 from backstay.backups.plain.file_names import AGE, HOLD_SUFFIX
+from backstay.backups.plain.gaps import files_before_gaps
+from backstay.backups.plain.holds import is_held_on_suspicion
 from backstay.backups.plain.origin import Origin
 from backstay.backups.restore import backup_files
 from backstay.blobs import BlobStore

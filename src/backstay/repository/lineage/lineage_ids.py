@@ -27,3 +27,13 @@ def is_of_other_cluster(lineage: str, cluster_id: str) -> bool:
 
 def _tag(head: str, text: str) -> str:
     return hashlib.sha256(f"{head}{text}".encode()).hexdigest()[:4]
+
+
+def lineage_of(backup: str) -> str:
+    """The lineage in the id of a backup."""
+    return backup.partition("-")[0]
+
+
+def sequence_of(backup: str) -> int:
+    """The sequence in the id of a backup."""
+    return int(backup.partition("-")[2])

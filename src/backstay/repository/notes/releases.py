@@ -36,7 +36,7 @@ class Release(NamedTuple):
     most_keys_back: str = ""
     """The id of the hold for a deletion whose warning ends, because nine of ten keys are back."""
     all_keys_back: str = ""
-    """The id of the hold for a deletion, after which all keys of `points` are back."""
+    """The id of the hold for a break, after which all keys of `points` are back."""
     accepted: Acceptance | None = None
     """The loss that a person has accepted, for the repositories that did not answer at that time."""
 

@@ -8,9 +8,11 @@ from backstay.backups.agent.plain_state import plain_state
 from backstay.backups.agent.status import ClusterStatus, judge
 from backstay.backups.plain.destination import Destination, examine
 from backstay.backups.plain.origin import Origin
+from backstay.config.model import Form
 from backstay.durable import LocalDisk
 from backstay.history.last_backups import LastBackups
 from backstay.resolve.repositories import Access, opened_store
+from backstay.resolve.retention_policy import max_key_loss_of, with_entry_of
 from backstay.resolve.status.repository import unconfigured_copy
 from backstay.runtime.clock import SystemClock
 
@@ -21,6 +23,7 @@ def read_plain_status(location: str, cluster: str, access: Access) -> list[Clust
     `snapshot rotate` knows no names, so its clusters are called by their ids.
     """
     now, found = SystemClock().now(), []
+    configured = with_entry_of(location, access, Form.PLAIN)
     with opened_store(location, access, None, read_only=True) as store:
         destination = Destination(store)
         holdings = examine(destination)
@@ -30,6 +33,8 @@ def read_plain_status(location: str, cluster: str, access: Access) -> list[Clust
         }
         for name in sorted(name for name in origins if name and cluster in ("", name)):
             host = LastBackups(access.state_directory, name, store.location, LocalDisk())
-            state = plain_state(destination, holdings, location, origins[name], host, now)
+            state = plain_state(
+                destination, holdings, location, origins[name], host, now, max_key_loss_of(configured, name)
+            )
             found.append(judge(name, None, [replace(unconfigured_copy(location, state), form="plain")], now))
     return found

@@ -11,6 +11,7 @@ from backstay.backups.agent.repository_state import copy_state_of, recent_entrie
 from backstay.backups.agent.status import ClusterStatus, CopyStatus, judge
 from backstay.backups.retention.policy_check import notice, read_marked_points
 from backstay.history.repository_holds import hold_findings
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
@@ -58,7 +59,13 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         extra = extra_backups(repository, catalogue.points)
         states = {
             name: with_comparisons(
-                copy_state_of(own, facts, now, extra), repository, catalogue, location, name, remembered[name]
+                copy_state_of(own, facts, now, extra),
+                repository,
+                catalogue,
+                location,
+                name,
+                remembered[name],
+                MAX_KEY_LOSS,
             )
             for name, own in points.items()
         }

@@ -57,7 +57,6 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.backups.retention.merge_proof",
     "backstay.backups.agent.scheduled_retention",
     "backstay.backups.create.create",
-    "backstay.backups.create.comparison",
     "backstay.backups.companions.collect",
     "backstay.backups.companions.gaps",
     "backstay.backups.companions.recovery_kit",

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.backups.create.continuity import find_continuity
+from backstay.backups.create.lineage_choice import lineage_change
 from backstay.history.fingerprint import fingerprint_of
-from backstay.history.last_backups import LastBackup
+from backstay.history.last_backups import LastBackup, Memory
+from backstay.history.ledger import Compared
 from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.snapshot.opened import open_file
 from tests.support.backups.sample_repository import small_history
@@ -29,11 +30,9 @@ def test_hosts_share_a_lineage_only_while_they_share_a_cluster_id(first: str, tm
             for lineage in lineages
         ]
         remembered[0] = replace(remembered[0], cluster_id="a")
-        found = find_continuity(
-            state, remembered, None, scope="eu", cluster_id=cluster_id, max_key_loss=0.5, reading=(NOW, NOW)
-        )
-        assert found.broken is None
-        return found.lineage if found.differs else lineages[-1]
+        new = replace(remembered[-1], id="", cluster_id=cluster_id)
+        change = lineage_change(Compared(new=new, memory=Memory(remembered), last=remembered[-1]), "near", 0.5)
+        return change.lineage if change.reason else lineages[-1]
 
     second = next_lineage("b", first)
     assert len({first, second, next_lineage("c", first)}) == 3

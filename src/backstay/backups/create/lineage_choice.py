@@ -1,0 +1,78 @@
+"""Chooses the lineage of a new backup, by how it follows the last ones of this host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from backstay.history.breaks import continues_whole
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.last_backups import LastBackup
+from backstay.history.ledger import Compared
+from backstay.repository.lineage.lineage_ids import is_of_other_cluster, lineage_id, lineage_of
+from backstay.repository.points.incremental import newest_lineage
+from backstay.repository.repository import Entropy, Repository
+
+
+class LineageChange(NamedTuple):
+    """Why a backup leaves the lineage of the last one; empty if nothing shows that it must. Without a `lineage`, it begins one."""
+
+    reason: str = ""
+    lineage: str = ""
+
+
+def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> LineageChange:
+    """Whether the new backup goes into another lineage than the last one."""
+    new, last, remembered = found.new, found.last, found.memory.remembered
+    if last is None:
+        return LineageChange()
+    state = new.state
+    present = lineage_of(last.id)
+
+    def first_continued(backups: Iterable[LastBackup]) -> LastBackup | None:
+        return next((older for older in backups if continues_whole(state, older.fingerprint(), max_key_loss)), None)
+
+    # A host whose disk was emptied may have joined its cluster again.
+    may_be_back = found.has_left_history or (found.was_empty and not state.is_empty)
+    left_behind = (older for older in reversed(remembered[:-1]) if lineage_of(older.id) != present)
+    if may_be_back and (older := first_continued(left_behind)):
+        return LineageChange(f"etcd continues the earlier backup {older.id}", lineage_of(older.id))
+    is_recovered = bool(state.recoveries_since(last.state))
+    if is_recovered and not any(state.recoveries[-1] in older.state.recoveries for older in remembered):
+        return LineageChange("the cluster was recovered", _shared_id(repository_id, new, state.recoveries[-1].member))
+    if found.has_left_history or is_recovered:
+        return LineageChange(_why_left(state, last.state))
+    if remembered and _has_other_id(last, new.cluster_id):
+        # Hosts take turns within a lineage. If they have split into two clusters, one of these would never be saved.
+        own = first_continued(older for older in reversed(remembered) if not _has_other_id(older, new.cluster_id))
+        lineage = lineage_of(own.id) if own else _shared_id(repository_id, new, present)
+        return LineageChange("etcd has another cluster id", lineage)
+    return LineageChange()
+
+
+def first_lineage(repository: Repository, new: LastBackup, change: LineageChange, entropy: Entropy) -> str:
+    """The lineage for a writer that remembers no backup. Raises as `newest_lineage` does."""
+    if change.reason:  # an emptied etcd has the cluster id of the history that it has left
+        return change.lineage or lineage_id(entropy(8), new.cluster_id)
+    newest = newest_lineage(repository, new.cluster, new.cluster_id)
+    recoveries = new.state.recoveries
+    if recoveries and (not newest or newest in recoveries[-1].lineages):
+        return _shared_id(repository.id, new, recoveries[-1].member)
+    return newest or lineage_id(entropy(8), new.cluster_id)
+
+
+def _shared_id(repository_id: str, new: LastBackup, origin: str) -> str:
+    """All hosts of a cluster compute the same id, so that they go on sharing one lineage."""
+    return lineage_id(f"{repository_id} {new.cluster} {origin}".encode(), new.cluster_id)
+
+
+def _has_other_id(backup: LastBackup, cluster_id: str) -> bool:
+    if backup.cluster_id and cluster_id:
+        return backup.cluster_id != cluster_id
+    return is_of_other_cluster(lineage_of(backup.id), cluster_id)
+
+
+def _why_left(state: Fingerprint, before: Fingerprint) -> str:
+    if state.revision < before.revision:
+        return f"the revision of the cluster went back from {before.revision} to {state.revision}"
+    return "the data of the cluster does not continue the last backup"

@@ -1,0 +1,69 @@
+"""Applies the rules of `history.chain` to plain files: finds the backups that nothing was compared with."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from backstay.backups.plain.destination import (
+    Holdings,
+    stored_backups,
+    uncompared_files,
+)
+from backstay.backups.plain.file_names import RELEASE_SUFFIX, parse_name
+from backstay.backups.plain.holds import by_name
+from backstay.backups.plain.ledger import digest_of
+from backstay.backups.plain.origin import Origin
+from backstay.errors.findings import Finding
+from backstay.history.chain import Measures, before_gaps
+from backstay.history.findings import Gap, forgetful_findings, uncompared_findings
+from backstay.history.last_backups import LastBackup
+from backstay.history.proof import StoredBackup
+from backstay.policy.plain_retention import Whose
+
+
+def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
+    """The names of the backups of `cluster` that nothing was compared with, as `points_before_gaps`."""
+    own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
+    held = {name for name, backup in own.items() if backup.file.is_held}
+    waiting = uncompared_files(holdings.backups, holdings.released) - held - {backup.name for backup in remembered}
+
+    def is_successor(later: StoredBackup, last: StoredBackup) -> bool:
+        """Files have no signer, so the member from which a backup was taken stands for its host."""
+        new, old = own[later.id].origin, own[last.id].origin
+        if new.cluster == old.cluster:
+            return new.members == old.members
+        record = own[last.id].record
+        recoveries = (recovery for backup in remembered[-1:] for recovery in backup.state.recoveries)
+        return record is None or not any(recovery.covers(digest_of(record)) for recovery in recoveries)
+
+    def time_of_deleted(name: str, _: StoredBackup) -> datetime | None:
+        return parsed.saved if (parsed := parse_name(name)) is not None else None
+
+    backups = stored_backups(own.values())
+    return [one.id for one in before_gaps(backups, waiting, is_successor=is_successor, time_of_deleted=time_of_deleted)]
+
+
+def gap_findings(
+    holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup], max_key_loss: float
+) -> tuple[Finding, ...]:
+    """A finding for each of the `files_before_gaps` with a sign of loss, and one if the host keeps no memory.
+
+    `name` is the destination for people.
+    """
+    own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
+    backups = stored_backups(own.values())
+    measures = {
+        file: Measures(keys=one.recorded.keys, revision=one.record.revision, cluster_id=one.origin.cluster)
+        for file, one in own.items()
+        if one.record is not None
+    }
+    certain = (one for one in own.values() if by_name(cluster).whose(one.origin) is Whose.OWN)
+    findings = forgetful_findings(name, stored_backups(certain))
+    before = files_before_gaps(holdings, cluster, remembered)
+    gaps = (
+        Gap(last, source=last.id, release=f"create the empty file {last.id}{RELEASE_SUFFIX} beside it", is_plain=True)
+        for last in backups
+        if last.id in before
+    )
+    return (*findings, *uncompared_findings(name, gaps, backups, measures, max_key_loss))

@@ -1,0 +1,129 @@
+"""Decides which backups get a hold after a break, in every kind of place. All functions raise the errors of the storage.
+
+Each host finds the same break at its own turn. Only the first one holds backups, so that a person decides once.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from backstay.errors.findings import Finding
+from backstay.formats.break_kind import BreakKind
+from backstay.formats.comparison import Outcome
+from backstay.history.breaks import Break, find_break, find_fall, is_accepted
+from backstay.history.chain import has_witness
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.holds import HISTORY_BREAK
+from backstay.history.last_backups import LastBackups
+from backstay.history.ledger import Compared, KnownBreaks, Ledger
+from backstay.history.proof import StoredBackup, before_breaks
+from backstay.history.releases import apply_recoveries
+from backstay.repository.lineage.catalogue import DAMAGE
+
+_AFTER_UNHELD_BREAK = (
+    "to get the data back, run `sudo backstay recover` on etcd's host; if the change was intended, make a backup, and remove "
+    "the hold that it sets"
+)
+
+
+def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> Break | None:
+    """Hold the backups that have the data from before a break. Returns the break, unless it is no news."""
+    apply_recoveries(ledger, found, max_key_loss)  # first, or a hold that is about to end could hide the new break
+    if found.broken is None:
+        return _hold_unremembered(ledger, found, max_key_loss)
+    if found.broken.kind is BreakKind.REVERTED and _is_left_to_witness(ledger, found, max_key_loss):
+        return None
+    known = ledger.known_breaks()
+    names = [*_rolled_back(ledger, found, known), *_unreported(ledger, found, found.broken, known)]
+    if names:
+        ledger.hold(names, found.broken, found)
+    return found.broken if names or found.previous not in ledger.accepted() else None
+
+
+def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Finding]:
+    """A finding if the next backup of `host` will store a hold: the host was reverted, or a run was killed before its hold."""
+    memory = host.recall(ledger.own_backups_since)
+    if memory.later is None or (stored := memory.later.comparison) is None:
+        return []
+    is_forgotten = memory.forgotten is not None
+    if is_forgotten:
+        previous, why = memory.later.id, BreakKind.REVERTED.value
+    elif stored.outcome in (Outcome.BREAK, Outcome.REVERTED) and not ledger.holds_first:
+        previous, why = stored.other, f"the backup {memory.later.id} has found a break"
+    else:
+        return []
+    with suppress(*DAMAGE):
+        if previous in _reported(ledger.known_breaks(), is_reverted=is_forgotten):
+            return []
+        if any(previous in hold.backups[:1] for hold in ledger.open_holds()):
+            return []
+        is_reverted = is_forgotten or stored.outcome is Outcome.REVERTED
+        if is_reverted and any(
+            has_witness(ledger.backups(), previous, last.members) for last in memory.remembered[-1:]
+        ):
+            return []
+    evidence = f"after the backup {previous}, {why}; the next backup holds it"
+    return [HISTORY_BREAK.at(place, evidence, remedy=_AFTER_UNHELD_BREAK)]
+
+
+def _unreported(ledger: Ledger, found: Compared, broken: Break, known: KnownBreaks) -> list[str]:
+    """The last copies of the lost data, unless another host or a killed run has reported their loss."""
+    copies = ledger.last_copies(found)
+    reported = _reported(known, is_reverted=broken.kind is BreakKind.REVERTED)
+    if found.previous not in reported:
+        is_held = any(copy.name in known.still_held for copy in copies)
+        return [] if is_held else [copy.name for copy in copies]
+    if broken.has_left_history:  # the known break does not explain that etcd lacks the backups since then
+        return [copy.name for copy in copies if copy.is_later and copy.name not in reported]
+    return []
+
+
+def _reported(known: KnownBreaks, *, is_reverted: bool) -> set[str]:
+    """The backups after which a break is known already, whether or not a person has decided."""
+    # The other hosts have not seen what a reverted host has forgotten.
+    held = known.ever_held if is_reverted else before_breaks(known.backups, known.ever_held)
+    return {*known.given_up, *held}
+
+
+def _rolled_back(ledger: Ledger, found: Compared, known: KnownBreaks) -> list[str]:
+    """The backups whose holds a recovery had ended. Its rollback revokes that decision."""
+    if found.last is None or not (undone := found.last.state.recoveries_since(found.new.state)):
+        return []
+    return [name for name in ledger.released_by(undone, found) if name not in known.still_held]
+
+
+def _is_left_to_witness(ledger: Ledger, found: Compared, max_key_loss: float) -> bool:
+    """Whether another host will judge the break of this reverted one."""
+    state = found.new.state
+
+    def is_ahead(witness: StoredBackup) -> bool:
+        if (measures := ledger.measures(witness)) is None:
+            return True
+        if measures.revision is not None:
+            return measures.revision > state.revision
+        return find_fall(state, measures.keys, max_key_loss) is not None
+
+    return has_witness(ledger.backups(), found.previous, found.new.members, is_ahead)
+
+
+def _hold_unremembered(ledger: Ledger, found: Compared, max_key_loss: float) -> Break | None:
+    """Hold the backup before the new one if the host has no fingerprint of it, and its public numbers show a break."""
+    if found.is_overtaken or (found.previous and not found.memory.is_outdated):
+        return None
+    last = ledger.backup_before(found.new)
+    if last is None or last.id == found.previous:
+        return None
+    if broken := _break_by_measures(ledger, found, last, max_key_loss):
+        ledger.hold([last.id], broken, found)
+    return broken
+
+
+def _break_by_measures(ledger: Ledger, found: Compared, last: StoredBackup, max_key_loss: float) -> Break | None:
+    state = found.new.state
+    if is_accepted(state, ledger.id_of(last.id), max_key_loss) or (measures := ledger.measures(last)) is None:
+        return None
+    if not found.previous and measures.revision is not None and state.revision < measures.revision:
+        return find_break(state, Fingerprint(revision=measures.revision), "", max_key_loss)
+    # Only a backup that was made without a memory expires without a proof, so that nothing else would keep it.
+    needs_hold = last.comparison is not None and last.comparison.outcome is Outcome.NOT_COMPARED
+    return find_fall(state, measures.keys, max_key_loss) if needs_hold else None
