@@ -163,7 +163,7 @@ SLIPS = [
     ("backup|near|--compress", 2, "Every backup is compressed"),
     ("backup|near|--every|1h", 2, "the tier in backstay.toml says how often"),
     ("backup|--to|near", 2, "Write the location without an option: `backstay backup [REPO]`"),
-    ("backup|create|nightly", 2, "Did you mean `backstay backup REPO --tag NAME`?"),
+    ("backup|create|nightly", 2, "Did you mean `backstay backup --tag NAME`?"),
     ("backup|::{hostname}-{now}", 2, "the repository before `::` is missing"),
     ("restore|near|--data-dir|d", 2, "Did you mean `--to`?"),
     ("snapshot|restore|backup.db|--cacert|ca.crt", 1, "A restore only writes new files"),

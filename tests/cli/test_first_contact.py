@@ -60,7 +60,7 @@ def test_status_names_the_keys_until_they_have_left_the_host(cli: RepositoryCli)
 
 
 def test_the_words_of_other_stores_lead_to_put_and_del(cli: RepositoryCli) -> None:
-    for line, meant in (("set a 1", "`backstay put`"), ("delete color", "`backstay del`")):
+    for line, meant in (("set a 1", "`backstay put`"), ("delete color", "`backstay del KEY`")):
         assert cli.run(*line.split()) == 2
         assert meant in cli.err
 

@@ -61,7 +61,7 @@ def test_a_backup_whose_hold_fails_is_kept_and_the_hold_command_is_suggested(cli
     assert cli.run("backup", cli.place, "--from", source, "--cluster", "prod", "--hold") == 3
     said = cli.err
     newest = cli.json("list", cli.place)[-1]["id"]
-    assert f"hold add {cli.place} --at {newest} --reason TEXT" in " ".join(said.split())
+    assert f"hold add {cli.place} {newest} --reason 'protected from the beginning'" in " ".join(said.split())
 
 
 def test_a_backup_with_long_tags_is_held_and_the_holds_stay_readable(cli: RepositoryCli) -> None:

@@ -93,7 +93,7 @@ def test_a_misspelt_name_is_answered_with_the_nearest(root: Path, capsys: pytest
     assert "is a cluster" in said
     _, said = say(capsys, "retention", "plan", "near", "--keep", "5", status=2)
     assert "see `backstay retention plan --help`" in said
-    _, said = say(capsys, "list", "plain", status=2)
+    _, said = say(capsys, "show", "plain", status=2)
     assert "restore it with etcdutl" in said
 
 

@@ -11,9 +11,8 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.app import build_root
 from backstay.cli.commands.explain.command import explanations
-from tests.support.commands.command_parser import backstay_lines, parse
+from tests.support.commands.command_parser import backstay_lines, parse_example
 
 SOURCE = Path(__file__).parents[2] / "src" / "backstay"
 COMMAND = re.compile(r"`((?:sudo )?backstay [^`]+)`")
@@ -67,13 +66,13 @@ def text_of(node: ast.expr) -> str:
 @pytest.mark.parametrize("commands", [of_the_catalogue, of_the_code], ids=["catalogue", "code"])
 def test_every_next_command_parses(commands: object) -> None:
     assert callable(commands)
-    wrong, root = [], build_root()
+    wrong = []
     found = sorted(set(commands()))
     assert len(found) > 20
     for where, command in found:
         try:
             for words in backstay_lines(command):
-                parse(root, words)
+                parse_example(words)
         except click.exceptions.Exit:  # --help
             continue
         except Exception as problem:

@@ -148,6 +148,7 @@ class Host:
 def _stable(text: str) -> str:
     text = _RANDOM.sub(lambda found: _DIGITS[: len(found[0])], text)
     text = re.sub(r"(?<=HASH )\w+", _DIGITS[:8], text)
+    text = re.sub(r"near takes [^;]+", "near takes #, far #", text)  # their units may differ too
     return _SIZE.sub(lambda found: re.sub(r"\d", "#", found[0]), text)
 
 

@@ -28,10 +28,10 @@ FORMATS = frozenset(
 _OTHER_DASHES = re.compile(r"[\u2010-\u2015\u2212]+([A-Za-z][\w-]*)")
 _VELERO = {
     "backup": {
-        "now": "backstay run --now", "start": "backstay run --now", "all": "backstay run --now",
-        "create": "backstay backup REPO --tag NAME", "list": "backstay list", "get": "backstay list",
+        "now": "backstay backup", "start": "backstay backup", "all": "backstay backup",
+        "create": "backstay backup --tag NAME", "list": "backstay list", "get": "backstay list",
         "describe": "backstay show REPO --at NAME", "logs": "backstay status", "status": "backstay status",
-        "delete": "backstay retention plan REPO", "download": "backstay restore REPO --to FILE",
+        "delete": "backstay delete BACKUP", "download": "backstay restore REPO --to FILE",
         "restore": "backstay restore REPO --to FILE",
     },
     "restore": {

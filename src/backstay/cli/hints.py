@@ -19,16 +19,16 @@ from backstay.cli.options.option_groups import given_flags
 from backstay.errors.suggest import Command, fragment
 
 _COMMANDS = {
-    "backstay list": "snapshots, archives, ls, rlist, repo-list, snapshot list, snapshot ls",
-    "backstay backup": "create",
+    "backstay list": "snapshots, archives, ls, rlist, repo-list, snapshot list, snapshot ls, stats, size, df, du",
+    "backstay backup": "create, now, backup-now",
     "backstay put": "set, write, insert, update",
     "backstay del": "unset",
     "backstay restore": "extract, download",
     "backstay show": "info, cat, rinfo, repo-info",
-    "backstay retention plan": "forget, delete, repo-delete, rdelete, purge, remove, rm, expire, snapshot delete",
+    "backstay delete": "forget, purge, snapshot delete, snapshot rm, retention delete, retention forget, retention remove",
+    "backstay retention plan": "repo-delete, rdelete, expire",
     "backstay retention sweep": "prune, compact",
     "backstay retention break-lease": "unlock, break-lock",
-    "backstay estimate": "stats, size, df",
     "backstay recipient list": "key, keys-list",
     "backstay recipient add": "passwd, keygen, recipient create, recipient new",
     "backstay serve --from": "mount",
@@ -41,17 +41,17 @@ _COMMANDS = {
     "deploy crontab, deploy service, deploy timer",
     "backstay deploy": "install",
     "backstay run": "daemon, agent, deploy docker, deploy compose",
-    "backstay run --now": "now, backup-now",
     "backstay run --test": "test",
     "backstay init": "repo-create, rcreate, repo, stanza-create",
     "backstay copy": "transfer, upload, sync, replicate, clone",
     "backstay hold add": "protect",
+    "backstay hold remove": "unhold, release, hold release, hold delete, hold rm",
     "backstay status": "logs, report, summary, monitor, health, healthcheck, jobs, next",
     "backstay kube dump": "dump",
     "backstay kube diff": "diff",
     "backstay kube get": "describe",
     "backstay kube export": "export",
-    "backstay kube restore": "undelete, undo, rollback",
+    "backstay kube restore": "rollback",
     "backstay kube history": "history, timeline",
     "backstay kube search": "search, find",
     "backstay snapshot save": "save, etcd-snapshot, snapshot-save, snapshot create",
@@ -195,8 +195,10 @@ def unknown_command(ctx: click.Context, group: str, name: str, paths: Collection
     commands = list(dict.fromkeys(path.split()[0] for path in paths))
     if swallowed := _swallowed_command(ctx, commands):
         return swallowed
-    if not group and name in ("delete", "remove", "rm"):
-        return "Did you mean `backstay del` for a key, or `backstay retention plan` for backups?"
+    if not group and name in ("remove", "rm"):
+        return "Did you mean `backstay del` for a key, or `backstay delete` for a backup?"
+    if not group and name in ("undelete", "undo"):
+        return "Did you mean `backstay kube restore` for objects, or `backstay retention undelete` for a backup?"
     if meant := _same_command(f"{group} {name}".lstrip()):
         return f"Did you mean `{meant}`?"
     near = difflib.get_close_matches(name, commands, n=1)

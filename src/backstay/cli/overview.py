@@ -54,7 +54,7 @@ STEPS: dict[str, tuple[Example, ...]] = {
 EVERYDAY = ("status", "list", "backup", "verify", "tag", "hold", "delete", "run")
 """The commands and groups with which `--help` begins."""
 _WHICH_TEST = "To test a backup, take `drill`. `verify` is quicker, and starts no etcd."
-_MORE = ("serve", "ctl", "kube", "retention", "lab")
+_MORE = ("serve", "ctl", "kube", "lab")
 """The other commands and groups that get a line of their own."""
 
 

@@ -178,6 +178,8 @@ class AgentRun(BaseRun):
 
     def watch_etcd(self) -> None:
         """Look at the health of etcd, if it is time. This never asks for a password."""
+        if self._options.is_backup:
+            return
         begun = self._clock.monotonic()
         root = host_root(self._access.environment)
         watch = EtcdWatch(
@@ -244,6 +246,7 @@ class AgentRun(BaseRun):
             before_work=self._begin_work,
             recheck=copies_to_recheck(self._state, self._cluster.name),
             turns=turns,
+            defers_checks=self._options.is_backup,
         )
 
     def _begin_work(self) -> None:

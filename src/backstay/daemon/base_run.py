@@ -6,7 +6,7 @@ import functools
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar
@@ -87,7 +87,7 @@ class BaseRun(ABC):
     def attempt(self) -> Iterator[None]:
         """Hold the lock, and first deal with what a killed run has left. Raises `RUN_AT_WORK`."""
         progress = self._wiring.tools.progress
-        with self._lock(waits=self._options.is_test):
+        with self._lock(waits=self._options.is_test or self._options.is_backup):
             # Before any work, because this run may be killed at the same step.
             self._report_killed_run()
             is_terminated = False
@@ -136,7 +136,15 @@ class BaseRun(ABC):
 
     @contextmanager
     def _lock(self, *, waits: bool = False) -> Iterator[None]:
-        with self._journal.lock(is_maintainer=self.role == MAINTAINER, waits=waits):
+        lock = functools.partial(self._journal.lock, is_maintainer=self.role == MAINTAINER)
+        with ExitStack() as stack:
+            try:
+                stack.enter_context(lock())
+            except errors.RunAtWork:
+                if not waits:
+                    raise
+                self._reporter.note("waiting for another run on this host to end")
+                stack.enter_context(lock(waits=True))
             self._memory = self._journal.load()  # the last holder of the lock may have changed it
             yield
 

@@ -24,22 +24,24 @@ class RunOptions:
     cluster: str
     connection: ConnectionSettings
     access: Access
-    signing_keys: tuple[Path, ...]
+    signing_keys: tuple[Path, ...] = ()
     scratch: Path | None
-    metrics_file: Path | None
-    push_to: str
-    etcd: Path | None
-    scale: float
-    is_test: bool
+    metrics_file: Path | None = None
+    push_to: str = ""
+    etcd: Path | None = None
+    scale: float = 1.0
+    is_test: bool = False
     is_requested: bool
     is_dry_run: bool
     ask_password: Callable[[ConnectionSettings], ConnectionSettings]
     keep_log: Callable[[Path, str], None]
     """Begins a log file in the state directory, which is known only once backstay.toml has been read."""
+    is_backup: bool = False
+    """Whether the command is `backstay backup`. It waits for another run, and leaves the checks to the next one."""
 
     @property
     def is_manual(self) -> bool:
-        """Whether a person has asked for this run, with --now or --test."""
+        """Whether a person has asked for this run, with --now, --test or `backstay backup`."""
         return self.is_test or self.is_requested
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from backstay import errors
+from backstay.backups.agent.scheduler import AgentReport
 from backstay.config.parser import load
 from backstay.daemon.agent_run import AgentRun
 from backstay.daemon.alerts import tell_invalid_configuration
@@ -27,6 +28,15 @@ def run_once(run: AgentRun | MaintainerRun, show: Show, archives: Archives | Non
         if isinstance(run, MaintainerRun):
             return _run_maintainer(run, show)
         return _run_agent(run, show, archives)
+
+
+def back_up_now(options: RunOptions, reporter: Reporter) -> AgentReport:
+    """The run of `backstay backup`, which prints its own result."""
+    results: list[RunResult] = []
+    run_once(load_run(options, reporter), results.append)
+    report = results[0].report
+    assert isinstance(report, AgentReport)
+    return report
 
 
 def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStatus:
@@ -70,7 +80,7 @@ def load_run(options: RunOptions, reporter: Reporter) -> AgentRun | MaintainerRu
         if not options.is_dry_run:
             tell_invalid_configuration(file, problem, options.cluster, options.access, reporter)
         raise
-    role = MaintainerRun if _is_maintainer(options.access) else AgentRun
+    role = MaintainerRun if not options.is_backup and _is_maintainer(options.access) else AgentRun
     return role(options, file, configuration, reporter)
 
 

@@ -70,6 +70,11 @@ class StateDirectory:
         return self.path / "maintainer"
 
     @property
+    def confirmed_marks(self) -> Path:
+        """An empty file for each backup that a person has deleted on this host."""
+        return self.path / "confirmed-marks"
+
+    @property
     def fingerprints(self) -> Path:
         """The fingerprints of the last backups, by cluster and destination."""
         return self.path / "history"

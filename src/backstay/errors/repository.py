@@ -464,6 +464,20 @@ class RetentionChanged(BackstayError):
 RETENTION_CHANGED = RetentionChanged.kind
 
 
+class BackupProtected(BackstayError):
+    kind = ErrorKind(
+        code="backup-protected",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="The backup cannot be deleted: it is held, the storage has locked it, or no good backup is newer. Nothing was "
+        "changed in any copy.",
+        next_step="end the hold, wait for the end of the lock, or make a new backup; then repeat the command",
+    )
+
+
+BACKUP_PROTECTED = BackupProtected.kind
+
+
 class PointNotExpired(BackstayError):
     kind = ErrorKind(
         code="point-not-expired",

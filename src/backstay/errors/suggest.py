@@ -61,15 +61,15 @@ _SUBJECTS = {
 """The subject of each placeholder, if any. Without an option, only the first argument of a command of backstay is meant."""
 
 WITH_STATE = frozenset((
-    "admit", "archive", "backup", "check", "console", "copy", "deploy", "drill", "get", "hold", "import", "init", "keys", "kit",
-    "kube", "list", "maintainers", "recipient", "recover", "repair", "report", "restore", "restore-keys", "retention", "revoke",
-    "run", "show", "status", "tag", "verify",
+    "admit", "archive", "backup", "check", "console", "copy", "delete", "deploy", "drill", "get", "hold", "import", "init",
+    "keys", "kit", "kube", "list", "maintainers", "recipient", "recover", "repair", "report", "restore", "restore-keys",
+    "retention", "revoke", "run", "show", "status", "tag", "verify",
 ))  # fmt: skip
 """The commands and groups that read --config and --state-dir."""
 WITH_CONFIG = frozenset(("config add", "config check", "config explain"))
 """The commands that read only --config."""
 _ONLY_PRINTING = frozenset(("deploy dashboard", "deploy rules"))
-_COMPLETE_ALONE = frozenset(("config check", "list", "recover", "run", "status"))
+_COMPLETE_ALONE = frozenset(("backup", "config check", "hold list", "list", "recover", "run", "status"))
 """A sentence that has another command without arguments speaks of it, and does not suggest it."""
 _NOT_OF_THIS_HOST = frozenset(("--help", "--help-all", "--hosts", "--statefulset"))
 _SELECT_ETCD = frozenset(("--help", "--help-all", "--statefulset", "--data-dir", "--snapshot", "--endpoints"))

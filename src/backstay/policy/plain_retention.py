@@ -13,6 +13,8 @@
 * It is not the good backup with the highest revision. Revisions always grow, so this backup is the newest even if a clock
   that was set back gave it an old date.
 
+A file that a person has deleted is removed after a day of grace, if it is not held and a newer good backup stays.
+
 A file with a date in the future is kept, and no other file is removed because of it. backstay removes a backup of its own
 only if another of its own backups of the same cluster stays. The caller passes only backups, and finds out beforehand whether
 each backup is good and which cluster it belongs to.
@@ -27,7 +29,7 @@ from enum import Enum
 from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.policy.retention.decide import kept_by_rules
 from backstay.policy.retention.last_readable import last_readable
-from backstay.policy.retention.policy import EXTRA_KEPT, Policy
+from backstay.policy.retention.policy import EXTRA_KEPT, GRACE, Policy
 from backstay.runtime.quick_dataclass import dataclass
 
 DEFAULT_KEEP_LAST = 3
@@ -47,6 +49,8 @@ class Reason(Enum):
     ANOTHER_CLUSTER = "a backup of another cluster"
     CLUSTER_UNKNOWN = "not known to be of this cluster"
     HELD = "held by the .hold file beside it"
+    MARKED = "a person has deleted it less than a day ago"
+    DELETED = "a person has deleted it, and a newer good one stays"
     FUTURE = "from the future"
     YOUNG = "younger than --keep"
     EXTRA = "an extra backup, younger than seven days"
@@ -92,6 +96,8 @@ class BackupFile:
     is_uncompared: bool = False
     assessment: Assessment = NOT_ASSESSED
     is_extra: bool = False
+    marked: datetime | None = None
+    """When a person has deleted it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,12 +132,12 @@ class _Staying:
 def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> Decision:
     """Decide at the time `now`."""
     ordered = sorted(files, key=lambda file: (file.saved, file.name), reverse=True)
-    regular = [file for file in ordered if not file.is_extra]
+    regular = [file for file in ordered if not file.is_extra and file.marked is None]
     good = [file for file in regular if file.good and file.saved <= now and file.whose is not Whose.ANOTHER]
     ours = _Staying.of([file for file in good if file.ours and file.whose is Whose.OWN], retention.keep_last)
     every = _Staying.of(good, retention.keep_last)
     why = {file.name: _reason(file, ours if file.ours else every, now, retention) for file in ordered}
-    removals = (Reason.EXPIRED, Reason.EXPIRED_BAD)
+    removals = (Reason.EXPIRED, Reason.EXPIRED_BAD, Reason.DELETED)
     own = [file for file in reversed(good) if file.ours and file.whose is Whose.OWN]
     readable = last_readable({file.name: file.assessment for file in own})
     why |= {name: Reason.LAST_READABLE for name in readable if why[name] in removals}
@@ -149,12 +155,14 @@ def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> 
 
 
 def _reason(file: BackupFile, staying: _Staying, now: datetime, retention: Retention) -> Reason:
-    if file.whose is Whose.ANOTHER:
+    if file.whose is Whose.ANOTHER and file.marked is None:  # a restored cluster has another id
         return Reason.ANOTHER_CLUSTER
     if file.is_held:
         return Reason.HELD
     if file.saved > now:
         return Reason.FUTURE
+    if file.marked is not None:
+        return _reason_of_marked(file, now - file.marked, staying)
     if file.is_extra and now - file.saved <= EXTRA_KEPT:
         return Reason.EXTRA
     if not file.is_extra and now - file.saved <= retention.keep:
@@ -172,3 +180,10 @@ def _reason(file: BackupFile, staying: _Staying, now: datetime, retention: Reten
     if file.is_uncompared:
         return Reason.UNCOMPARED
     return Reason.EXPIRED if file.good else Reason.EXPIRED_BAD
+
+
+def _reason_of_marked(file: BackupFile, age_of_mark: timedelta, staying: _Staying) -> Reason:
+    if age_of_mark < GRACE:
+        return Reason.MARKED
+    has_successor = staying.newest is not None and staying.newest.saved > file.saved
+    return Reason.DELETED if has_successor else Reason.NOTHING_NEWER

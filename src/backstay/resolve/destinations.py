@@ -33,6 +33,7 @@ from backstay.formats.acceptance import Acceptance
 from backstay.history.acceptance import decode_acceptances, is_accepted_elsewhere
 from backstay.history.holds import LossFinding
 from backstay.history.key_loss import KeyCount
+from backstay.policy.plain_retention import Retention
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.notes.releases import read_releases
 from backstay.repository.record.entries import Promise, RepositoryRpo
@@ -121,13 +122,12 @@ class Wiring:
             return PlainCopy(
                 name=entry.name,
                 place=storage,
-                keep=promise.keep if entry.keep is None else entry.keep.length,
+                retention=plain_retention(cluster, entry),
                 sealing=sealing,
                 within=promise.verified_within,
                 opened=opened_place,
                 disk=LocalDisk(),
                 settings=self.settings(cluster, entry),
-                policy=promise.retention if entry.keep is None and cluster.tier.thinning is not None else None,
                 state_directory=self.access.state_directory,
             )
 
@@ -210,6 +210,14 @@ def opened_plain_destination(
     where = parse_location(location)
     with opened_destination(location, access, retry_policy) as store:
         yield Destination(store, Path(where.path) if where.scheme == "file" else None)
+
+
+def plain_retention(cluster: Cluster, entry: RepositoryEntry) -> Retention:
+    """Plain files stay for the time `keep`, unless the tier has rules or counts."""
+    if entry.keep is not None or cluster.tier.thinning is None:
+        return Retention(entry.keeps(cluster.tier).length)
+    policy = cluster.tier.retention
+    return Retention(policy.all_within, policy.minimum_points, policy=policy)
 
 
 def promised_to(cluster: Cluster, times: float = 1) -> Promised:

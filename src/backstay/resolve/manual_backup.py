@@ -13,21 +13,18 @@ from backstay.backups.create.changed_records import Computing
 from backstay.backups.create.create import BackupReport, BackupTarget, create_backup, trusted_key
 from backstay.backups.create.live_snapshot import BackupSource, NamedStore, read_cluster
 from backstay.backups.create.settings import USUAL_CLUSTER, BackupOptions, BackupSettings
-from backstay.backups.retention.object_lock import lock_held
 from backstay.config.model import Cluster, RepositoryEntry
 from backstay.durable import scratch_directory
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
 from backstay.history.retained import gap_findings
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.lineage.manifest import Manifest, require_cluster
+from backstay.repository.lineage.manifest import require_cluster
 from backstay.repository.points.companions import companion_recipients
 from backstay.repository.record.entries import Entry, Kind
 from backstay.repository.record.events import record
 from backstay.repository.repository import Repository
-from backstay.repository.retention.holds import put_hold
-from backstay.resolve.breaks import name_of, warn_of
+from backstay.resolve.breaks import name_of
 from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.clusters import reach, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
@@ -165,21 +162,6 @@ class ManualBackup:
                 self._own_cluster, access.state_directory, lambda: reach(self._connection, root=access.root).options
             )
 
-    def hold(self, repository: Repository, point: Manifest, reason: str) -> bool:
-        """Protect the new backup. A failure is only a warning, because the backup exists and must not be repeated."""
-        key = state_of(self._access, repository).signing_key()
-        try:
-            put_hold(repository, [point], reason, None, key, now=self._clock.now(), entropy=os.urandom)
-        except errors.BackstayError as problem:
-            hold = suggest(OWN, "backstay hold add REPO --at {} --reason TEXT", point.id)
-            self._reporter.warn(
-                f"the backup was made but is NOT protected from deletion: {problem}; to protect the backup, run `{hold}`"
-            )
-            return False
-        if self.settings.lock is not None:
-            warn_of(lock_held(repository, point.time), self._reporter)
-        return True
-
     def gaps(self, repository: Repository) -> tuple[Finding, ...]:
         """The backups that nothing was compared with. That takes all manifests, so a host soon leaves it to `status`."""
         cluster, name = self.settings.cluster, name_of(repository, self._access)
@@ -190,6 +172,18 @@ class ManualBackup:
                     repository, read_catalogue(repository), name, cluster, remembered, self.settings.max_key_loss
                 )
         return ()
+
+
+def scheduled_cluster(request: BackupRequest, access: Access) -> Cluster | None:
+    """The cluster of backstay.toml, if `request` asks for the very backup that a run makes. It names no repository."""
+    from backstay.config.parser import load
+
+    clusters = load(access.configuration_file()).clusters
+    only = next(iter(clusters)) if len(clusters) == 1 else ""
+    cluster = clusters.get(request.cluster or only)
+    if cluster is None or request.companions or request.companion_recipients:
+        return None
+    return None if _why_foreign(request, cluster, cluster.repositories[0]) else cluster
 
 
 def _find_configured(request: BackupRequest, access: Access) -> tuple[Cluster, RepositoryEntry] | None:

@@ -31,10 +31,12 @@ class Named:
     file: Path
 
 
-def look_up(text: str, config: str, environment: Mapping[str, str], directory: Path) -> Named | None:
+def look_up(
+    text: str, config: str, environment: Mapping[str, str], directory: Path, *, accepts_plain: bool = False
+) -> Named | None:
     """The configured repository with the name `text`; None for a location.
 
-    `config` is the value of --config, or empty. Raises `USAGE` for an unknown name and for plain copies,
+    `config` is the value of --config, or empty. Raises `USAGE` for an unknown name and for plain copies unless it `accepts_plain`,
     `CONFIGURATION_INVALID`, and `CONFIGURATION_NOT_FOUND` for a missing `config`.
     """
     if not text or "/" in text or text in (".", "..") or text.startswith("::"):
@@ -61,7 +63,7 @@ def look_up(text: str, config: str, environment: Mapping[str, str], directory: P
         if is_there:
             return None
         raise _unknown(text, configuration, file)
-    if entry.form is Form.PLAIN:
+    if entry.form is Form.PLAIN and not accepts_plain:
         raise errors.USAGE.error(
             f"`{text}` keeps backups as plain files, and this command needs a repository",
             where=str(file),

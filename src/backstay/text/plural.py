@@ -1,6 +1,8 @@
-"""The singular or the plural of a word, for a number in a message."""
+"""The singular or the plural of a word, for a number in a message, and lists of words."""
 
 from __future__ import annotations
+
+from collections.abc import Iterable
 
 
 def plural(count: int, one: str, several: str = "") -> str:
@@ -11,3 +13,9 @@ def plural(count: int, one: str, several: str = "") -> str:
 def counted(count: int, one: str, several: str = "") -> str:
     """A number with its noun, such as `1 key` or `2 entries`."""
     return f"{count} {plural(count, one, several)}"
+
+
+def enumerated(words: Iterable[str]) -> str:
+    """Words in a sentence, such as `near, far and files`."""
+    listed = list(words)
+    return " and ".join(filter(None, (", ".join(listed[:-1]), *listed[-1:])))

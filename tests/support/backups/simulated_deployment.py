@@ -18,6 +18,7 @@ from backstay.backups.plain.destination import Destination as PlainPlace
 from backstay.blobs.interface import Blob, Chunks, Content
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
+from backstay.policy.plain_retention import Retention
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.repository.repository import Repository, open_repository
 from backstay.snapshot.save import SnapshotSource, save
@@ -94,7 +95,7 @@ class SimulatedDeployment:
             PlainCopy(
                 "files",
                 PLACES["files"],
-                self.promise.keep,
+                Retention(self.promise.keep),
                 lambda: Sealing(compress=True),
                 within,
                 opened,

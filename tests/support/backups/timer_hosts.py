@@ -42,7 +42,7 @@ class TimerHosts:
         self.config = root / "backstay.toml"
         self.key = root / "safe/operator.key"
         self.variables = {"PATH": "", "TMPDIR": str(root), "BACKSTAY_HOST_ROOT": str(root)}
-        self._hook = hook
+        self.hook = hook
         self._ahead = timedelta(0)
         self._timers: dict[str, list[str]] = {}
 
@@ -60,7 +60,7 @@ class TimerHosts:
             "--keep-daily",
             keep_daily,
             "--alert",
-            self._hook,
+            self.hook,
         )
         self.config.write_text(re.sub(r"(?m)^state_dir.*", "", self.config.read_text()))
         self.configure("watch = false")

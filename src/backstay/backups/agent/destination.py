@@ -9,11 +9,11 @@ with copy.open() as opened:            raises the errors of the storage, before 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import field, replace
 from datetime import datetime, timedelta
-from typing import Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from backstay import errors
 from backstay.backups.plain.vanished_backups import POINTS_VANISHED
@@ -23,6 +23,10 @@ from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.record.entries import Entry
 from backstay.runtime.quick_dataclass import dataclass
 
+if TYPE_CHECKING:
+    from backstay.backups.create.create import BackupReport
+    from backstay.repository.lineage.manifest import Manifest, PointFacts
+
 Source = TypeVar("Source", contravariant=True)
 
 POINTS_DISPUTED = declare(
@@ -30,8 +34,9 @@ POINTS_DISPUTED = declare(
     Severity.WARNING,
     "A host has marked backups for deletion, although the retention rules say to keep them. Their files still exist, and "
     "scheduled runs do not delete them.",
-    "to keep the backups, run `backstay retention undelete REPO --all --reason TEXT`. To delete them, shorten the retention in "
-    "backstay.toml. `backstay list REPO --expired` shows which host marked the backups. If nobody can explain why the host did "
+    "to keep the backups, run `backstay retention undelete REPO --all --reason TEXT`. If a person has deleted them, confirm "
+    "that with `backstay delete REPO BACKUP` on this host. Or shorten the retention in backstay.toml. "
+    "`backstay list REPO --expired` shows which host marked the backups. If nobody can explain why the host did "
     "that, somebody may have stolen the host's key. In that case, revoke the key with `backstay revoke REPO HOST --root-key KIT`, "
     "where KIT is the recovery kit",
 )
@@ -49,6 +54,27 @@ class Stored:
     findings: tuple[Finding, ...] = ()
     needs_check: bool = False
     """Whether a reader has reported damage in the copy."""
+    is_break: bool = False
+    """Whether it does not continue the backup before it. `findings` also have the earlier breaks that are still open."""
+    base_reason: str = ""
+    manifest: Manifest | None = None
+    """None for a plain file, as are the `facts`."""
+    facts: PointFacts | None = None
+
+    @classmethod
+    def of(cls, report: BackupReport, findings: Sequence[Finding]) -> Stored:
+        """The new point in a repository."""
+        point = report.point
+        return cls(
+            point=point.manifest.id,
+            bytes=point.new_bytes,
+            note=f"a full backup, because {point.base_reason}" if point.base_reason else "",
+            findings=tuple(findings),
+            is_break=report.broken is not None,
+            base_reason=point.base_reason,
+            manifest=point.manifest,
+            facts=point.facts,
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

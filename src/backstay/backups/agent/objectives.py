@@ -70,6 +70,10 @@ class Promised:
         is_slower = self.every_of(copy) > self.every
         return self.schedule.after(last + self.every_of(copy) - self.every / 2 if is_slower else last)
 
+    def next_backup(self, copy: str, last: datetime) -> datetime:
+        """When a copy gets its next point after one at `last`, while nothing fails."""
+        return last + self.interval_of(copy) if self.schedule is None else self.scheduled(copy, last)
+
     def every_of(self, copy: str) -> timedelta:
         """How often a copy should get a point."""
         return max(self.paces.get(copy, self.every), self.every)

@@ -30,6 +30,7 @@ from backstay.backups.plain.ledger import PlainLedger
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.backups.plain.upload import pack
 from backstay.backups.plain.vanished_backups import vanished_findings
+from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.durable import Disk
 from backstay.durable.nameless_file import NamelessFile
@@ -40,7 +41,6 @@ from backstay.history.holds import warnings_among
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.policy.plain_retention import Retention, Whose
-from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.snapshot.members import members_of
 from backstay.telemetry import SilentProgress
@@ -61,32 +61,18 @@ PLAIN_COPY_BAD = declare(
 
 @dataclass(frozen=True, slots=True)
 class PlainCopy:
-    """A configured copy. `opened` opens its place.
-
-    Files stay for the time `keep`, unless the tier has rules or counts: then `policy` decides.
-    """
+    """A configured copy. `opened` opens its place."""
 
     name: str
     place: CopyStorage
-    keep: timedelta
+    retention: Retention
     sealing: Callable[[], Sealing]
     """Reads the recipients. A missing one must fail only this copy."""
     within: timedelta
     opened: Callable[[], AbstractContextManager[Destination]]
     disk: Disk
     settings: BackupSettings
-    policy: Policy | None = None
     state_directory: Path | None = None
-
-    @property
-    def retention(self) -> Retention:
-        """Which files stay."""
-        policy = self.policy
-        return (
-            Retention(self.keep)
-            if policy is None
-            else Retention(policy.all_within, policy.minimum_points, policy=policy)
-        )
 
     @contextmanager
     def open(self) -> Iterator[OpenPlainCopy]:
@@ -176,7 +162,13 @@ class OpenPlainCopy:
         gaps = gap_findings(holdings, copy.name, self._cluster, self._remembered(), saved.max_key_loss)
         losses = copy.settings.settle_accepted((*with_evidence(self.breaks(), broken), *gaps))
         findings = (*losses, *assessed.findings, *vanished)
-        return Stored(parcel.record.file, parcel.record.size, findings=findings, needs_check=bool(vanished))
+        return Stored(
+            parcel.record.file,
+            parcel.record.size,
+            findings=findings,
+            needs_check=bool(vanished),
+            is_break=broken is not None,
+        )
 
     def _stale_file_at(self, revision: int) -> str:
         """The last file, if it is stale and has this revision. Such a backup is repeated often, and would fill the storage."""
@@ -202,7 +194,11 @@ class OpenPlainCopy:
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Read some backups back and compare their SHA-256, and delete old backups."""
         check = self._read_back(now, last)
-        cleanup = clean(self._destination, now, self._copy.retention, self._cluster, arrived=self._arrived)
+        state = self._copy.state_directory
+        confirmed = () if state is None else confirmed_marks(state)
+        cleanup = clean(
+            self._destination, now, self._copy.retention, self._cluster, arrived=self._arrived, confirmed=confirmed
+        )
         if isinstance(cleanup.failure, errors.StorageDenied):
             refused = DELETION_REFUSED.at(self._copy.name, f"expired backups could not be deleted: {cleanup.failure}")
             check = replace(check, findings=(*check.findings, refused))

@@ -39,6 +39,7 @@ from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.ledger import RepositoryLedger
 from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.backups.restore.verify import Drill, RepositoryVerification, store_verification, verify
+from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.object_lock import extend, lock_earlier, lock_merged
 from backstay.backups.retention.other_copies import Opened, held_elsewhere
 from backstay.backups.retention.policy_check import disputed_points, marks_of, overdue_points
@@ -212,15 +213,8 @@ class OpenRepositoryCopy:
         report = create_backup(target, source, BackupOptions(taken=taken, is_extra=is_extra), SilentProgress())
         self._new_point = report.point.manifest.id
         breaks = with_evidence(self.breaks(), report.broken)
-        base = report.point.base_reason
-        note = f"a full backup, because {base}" if base else ""
-        return Stored(
-            point=report.point.manifest.id,
-            bytes=report.point.new_bytes,
-            note=note,
-            findings=(*report.findings, *self._copy.settings.settle_accepted((*breaks, *self._gaps()))),
-            needs_check=self._has_reported_damage(),
-        )
+        findings = (*report.findings, *self._copy.settings.settle_accepted((*breaks, *self._gaps())))
+        return replace(Stored.of(report, findings), needs_check=self._has_reported_damage())
 
     def _gaps(self) -> tuple[Finding, ...]:
         copy = self._copy
@@ -339,7 +333,7 @@ class OpenRepositoryCopy:
             expired = read_catalogue(self._repository).expired
             marked = (manifest.id for manifest in expired if manifest.cluster == self._copy.cluster)
             return replace(result, waiting=tuple((name, "until a drill has passed again") for name in marked))
-        swept = outcome(lambda: self._sweep(catalogue, key))
+        swept = outcome(lambda: self._sweep(catalogue, key, is_maintainer=False))
         if isinstance(swept, errors.BackstayError):
             return replace(result, delete_failure=swept)
         findings = (*result.findings, *swept.refusals)
@@ -436,7 +430,7 @@ class OpenRepositoryCopy:
         if merged.count and self._copy.settings.lock:
             after = self._points(read_catalogue(self._repository))
             lock_findings += lock_merged(self._repository, after, points, self._copy.retention, now=now)
-        swept = self._sweep(catalogue, key)
+        swept = self._sweep(catalogue, key, is_maintainer=True)
         self._prune_turns()
         return MaintenanceResult(
             check=check,
@@ -487,7 +481,7 @@ class OpenRepositoryCopy:
             findings=tuple(dict.fromkeys((*rebuilt.all_findings, *check.findings))),
         )
 
-    def _sweep(self, catalogue: Catalogue, key: SigningKey) -> RetentionResult:
+    def _sweep(self, catalogue: Catalogue, key: SigningKey, *, is_maintainer: bool) -> RetentionResult:
         copy = self._copy
         return sweep(
             self._repository,
@@ -499,6 +493,7 @@ class OpenRepositoryCopy:
             progress=copy.tools.progress,
             state=self._state,
             copied=self._ids_held_elsewhere(catalogue),
+            confirmed=confirmed_marks(self._state.host_directory, is_maintainer=is_maintainer),
         )
 
     def _test_restore(self, catalogue: Catalogue, point: Manifest) -> RepositoryVerification:
@@ -589,7 +584,13 @@ class OpenRepositoryCopy:
     ) -> tuple[Manifest, ...]:
         """The points that are marked or listed as deleted, although the tier keeps them."""
         return disputed_points(
-            self._repository, catalogue, facts, self._copy.retention, now, cluster=self._copy.cluster
+            self._repository,
+            catalogue,
+            facts,
+            self._copy.retention,
+            now,
+            cluster=self._copy.cluster,
+            confirmed=confirmed_marks(self._state.host_directory),
         )
 
     def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:

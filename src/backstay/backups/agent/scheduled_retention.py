@@ -167,12 +167,19 @@ def sweep(
     progress: Progress,
     state: WriterState,
     copied: Collection[str] | None = None,
+    confirmed: Collection[str] = (),
 ) -> RetentionResult:
     """Delete points that were marked long enough ago. `policy` is checked again, because any agent can mark points."""
     try:
         policies = [retention_sweep.ClusterPolicy(policy, cluster, copied)]
         swept = retention_sweep.sweep(
-            repository, key, clock=clock, progress=progress, policies=policies, proven=state.proven_merges()
+            repository,
+            key,
+            clock=clock,
+            progress=progress,
+            policies=policies,
+            proven=state.proven_merges(),
+            confirmed=confirmed,
         )
         state.remember_merges(swept.merges.rows)
     except _BUSY as problem:

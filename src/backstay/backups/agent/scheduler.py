@@ -156,6 +156,7 @@ class Agent(Generic[Source]):
 
     `find_triggers` looks for what has outdated the last backups in the named copies.
     `before_work` is called if a backup is due. The copies in `recheck` are checked after their backup, even if no check is due.
+    With `defers_checks`, a person waits only for the backups, and the next scheduled run checks them.
     """
 
     def __init__(
@@ -170,7 +171,9 @@ class Agent(Generic[Source]):
         before_work: Callable[[], None] = lambda: None,
         recheck: Collection[str] = (),
         turns: Turns | None = None,
+        defers_checks: bool = False,
     ) -> None:
+        self._defers_checks = defers_checks
         self._turns = turns or Turns(promised, (), workers)
         self._before_work = before_work
         self._recheck = recheck
@@ -197,7 +200,7 @@ class Agent(Generic[Source]):
         outcomes: dict[str, CopyOutcome] = {}
         if plan.due:
             self._before_work()
-        if at_once:
+        if at_once and not self._defers_checks:
             unverified = {name: replace(plan.memory.of(name), checked=None) for name in self._copies}
             plan = replace(plan, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
         elif plan.due and OWN_REASONS.isdisjoint(plan.due.values()):
@@ -400,6 +403,9 @@ class Agent(Generic[Source]):
         return back_up
 
     def _is_check_due(self, memory: CopyMemory, now: datetime) -> bool:
+        if self._defers_checks:  # unless a script makes so many backups that no scheduled one is ever due
+            patience = 2 * max(self._promised.rpo, self._promised.check_every)
+            return memory.checked is not None and now - memory.checked > patience
         # If `checked` is in the future, the clock was wrong when it was stored.
         early = timedelta(0) if self._promised.schedule is None else self._promised.check_every / _CHECKS_EARLY
         return (

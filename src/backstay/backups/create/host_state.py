@@ -94,6 +94,11 @@ class WriterState:
         return self._directory
 
     @property
+    def host_directory(self) -> Path:
+        """The state directory of the host."""
+        return self.original.directory.parent
+
+    @property
     def original(self) -> WriterState:
         """The state that has the signing key: this one, unless it is the state of a copy."""
         return self

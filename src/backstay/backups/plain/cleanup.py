@@ -12,15 +12,17 @@ The proof on which a backup may expire is in the record of a later one (`history
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.backups.plain.destination import Destination, Held, examine, flaw_of_bytes, uncompared_files
 from backstay.backups.plain.file_names import AGE, GPG, RELEASE_SUFFIX, companions_name, parse_name, record_name
+from backstay.backups.plain.notes import Notes
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.policy.plain_retention import Decision, Retention, decide
+from backstay.repository.retention.holds import held_backups
 
 _LONGEST_UPLOAD = timedelta(days=2)
 """How old a record without a backup must be before it is removed. The record is written first, and the upload may take long."""
@@ -51,17 +53,21 @@ def clean(
     *,
     dry_run: bool = False,
     arrived: str = "",
+    confirmed: Collection[str] = (),
 ) -> Cleanup:
     """Remove the backups of `cluster` that `retention` no longer keeps at `now`.
 
     `arrived` is the name of the backup that was just stored. If the storage has given this file a much earlier time than `now`, the
     earlier time replaces `now`. Errors of the store are raised only before the first removal.
+    `confirmed` are the `confirmed_marks` of this host.
     """
     if arrived:
         now = _earlier(now, destination.store.stat(arrived).modified)
     holdings = examine(destination, cluster)
-    backups = {held.file.name: held for held in holdings.backups}
-    decision = _proven_decision(destination, backups, holdings.released, now, retention)
+    notes = Notes(destination.store)
+    backups = _with_marks(holdings.backups, notes, cluster, confirmed)
+    held_by_hand = held_backups(notes.holds(), now)
+    decision = _proven_decision(destination, backups, holdings.released, held_by_hand, now, retention)
     flaws = {name: held.flaw for name, held in backups.items() if held.flaw}
     if dry_run:
         return Cleanup(decision, flaws, ())
@@ -74,6 +80,7 @@ def clean(
             _delete_record(destination, name, holdings.companions)
         for name in released.difference(decision.keep):
             destination.store.delete(name + RELEASE_SUFFIX)
+        notes.remove_orphans(removed)
         for orphan in holdings.orphans:
             parsed = parse_name(orphan)
             if parsed is not None and now - parsed.saved > max(retention.keep, _LONGEST_UPLOAD):
@@ -81,6 +88,16 @@ def clean(
     except errors.BackstayError as problem:
         return Cleanup(decision, flaws, tuple(removed), problem)
     return Cleanup(decision, flaws, tuple(removed))
+
+
+def _with_marks(backups: Iterable[Held], notes: Notes, cluster: Origin, confirmed: Collection[str]) -> dict[str, Held]:
+    """`backups` by name. Those of `cluster` that a person has deleted on this host have the time of their mark."""
+    marks = {name: mark.time for name, mark in notes.marks().items() if mark.confirmation in confirmed}
+    found = {}
+    for held in backups:
+        marked = marks.get(held.file.name) if held.origin.name == cluster.name else None
+        found[held.file.name] = replace(held, file=replace(held.file, marked=marked))
+    return found
 
 
 def _delete_record(destination: Destination, backup: str, companions: Collection[str]) -> None:
@@ -110,13 +127,21 @@ def _earlier(now: datetime, storage: datetime) -> datetime:
 
 
 def _proven_decision(
-    destination: Destination, backups: dict[str, Held], released: Collection[str], now: datetime, retention: Retention
+    destination: Destination,
+    backups: dict[str, Held],
+    released: Collection[str],
+    held_by_hand: Collection[str],
+    now: datetime,
+    retention: Retention,
 ) -> Decision:
     """Decide what to remove, after verifying each backup that justifies a removal. Marks bad backups in `backups`."""
     proven: set[str] = set()
     while True:
         uncompared = uncompared_files(backups.values(), released)
-        files = (replace(held.file, is_uncompared=name in uncompared) for name, held in backups.items())
+        files = (
+            replace(held.file, is_uncompared=name in uncompared, is_held=held.file.is_held or name in held_by_hand)
+            for name, held in backups.items()
+        )
         decision = decide(files, now, retention)
         if not decision.remove:
             return decision

@@ -14,14 +14,22 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from backstay import errors
-from backstay.backups.retention.plan import Plan, policy_text
+from backstay.backups.retention.plan import Plan, policy_text, promised_before
 from backstay.backups.retention.policy_check import marked_points, stored_runs
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.suggest import advice
 from backstay.policy.retention.points import Point
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.commit import OvertakenError, commit
-from backstay.repository.lineage.maintenance_changes import LONGEST_REASON, Change, Expiry, Fade, Recall, kind_of
+from backstay.repository.lineage.maintenance_changes import (
+    BY_HAND,
+    LONGEST_REASON,
+    Change,
+    Expiry,
+    Fade,
+    Recall,
+    kind_of,
+)
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, SlotReference
 from backstay.repository.lineage.point_states import has_history
 from backstay.repository.repository import Repository
@@ -83,6 +91,27 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
         manifests=tuple(commits),
         faded=tuple(point.id for point in remove_history_of),
     )
+
+
+def mark_by_hand(
+    repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, now: datetime
+) -> dict[str, Manifest]:
+    """Mark those of `points` that have no mark. Returns the mark of each point, by its id. Raises as `apply` does."""
+    require_maintainer(repository, key)
+    marks: dict[str, Manifest] = {}
+    for lineage in catalogue.require_sound().lineages:
+        own = [point for point in points if point.lineage == lineage.id]
+        existing = dict(lineage.states.marks)
+        if unmarked := [point for point in own if point.sequence not in existing]:
+            cluster = unmarked[0].cluster
+            window = promised_before(catalogue, cluster).window  # the next plan compares its policy with this
+            change = Expiry(_numbers(unmarked), BY_HAND, "a person has deleted it", int(window.total_seconds()))
+            mark = commit_change(
+                repository, change, key, lineage=lineage.id, cluster=cluster, since=lineage.last, now=now
+            )
+            existing |= dict.fromkeys(change.points, mark)
+        marks |= {point.id: existing[point.sequence] for point in own}
+    return marks
 
 
 def undelete(

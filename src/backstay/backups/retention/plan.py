@@ -30,7 +30,7 @@ from backstay.repository.lineage.point_states import without_history
 from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
 from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
-from backstay.repository.retention.holds import Hold
+from backstay.repository.retention.holds import Hold, held_backups
 from backstay.runtime.quick_dataclass import dataclass
 
 HEAD_LEVEL = "coherent"
@@ -132,7 +132,7 @@ def make_plan(
         for manifest in manifests
         if cluster in ("", manifest.cluster)
     ]
-    held = {point for hold in holds if hold.is_active(now) for point in hold.points}
+    held = held_backups(holds, now)
     kept = Kept(
         held=held,
         pinned=pinned,

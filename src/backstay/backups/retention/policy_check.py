@@ -3,6 +3,7 @@
 every_point      points that stay, marked points, and points that a sweep has named but not deleted
 marked_points    only marked points, and points that a sweep has named but not deleted; they can be recalled
 judge            finds the points that the policy keeps, and those that keep their history
+deleted_by_hand  marked points that a person has deleted on this host
 overdue_points   points that should have been deleted days ago
 notice           a warning for commands that list points
 """
@@ -14,6 +15,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from operator import attrgetter
 
+from backstay.backups.retention.confirmed_marks import confirmation
 from backstay.backups.retention.plan import point_of
 from backstay.blobs.interface import Blob
 from backstay.history.retained import uncompared_points
@@ -26,8 +28,8 @@ from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import still_readable
-from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
-from backstay.repository.points.damage import lost_points
+from backstay.repository.notes.verification_results import Fact, failed_points, newest_by_point, rank, read_facts
+from backstay.repository.points.damage import damaged_points, lost_points
 from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
@@ -96,7 +98,14 @@ def judge(
 
 
 def disputed_points(
-    repository: Repository, catalogue: Catalogue, facts: Sequence[Fact], policy: Policy, now: datetime, *, cluster: str
+    repository: Repository,
+    catalogue: Catalogue,
+    facts: Sequence[Fact],
+    policy: Policy,
+    now: datetime,
+    *,
+    cluster: str,
+    confirmed: Collection[str] = (),
 ) -> tuple[Manifest, ...]:
     """The points of `cluster` that are marked, or that a sweep has named, although `policy` keeps them or they lack a proof."""
     marked = [point for point in read_marked_points(repository, catalogue) if point.cluster == cluster]
@@ -107,17 +116,35 @@ def disputed_points(
     protected = Kept(uncompared=uncompared_points(repository, catalogue), extra=extra_backups(repository, points))
     judgement = judge(catalogue, points, stored, facts, policy, now, cluster=cluster, kept=protected)
     kept = [manifest for manifest in marked if manifest.id in judgement.keep_reasons]
-    lost = lost_points(repository, kept)
-    return tuple(manifest for manifest in kept if manifest.id not in lost)
+    explained = lost_points(repository, kept) | deleted_by_hand(catalogue, confirmed)
+    return tuple(manifest for manifest in kept if manifest.id not in explained)
+
+
+def deleted_by_hand(catalogue: Catalogue, confirmed: Collection[str]) -> set[str]:
+    """The ids of the points whose present mark is among the `confirmed_marks` of this host."""
+    marks = _marks(catalogue) if confirmed else {}
+    return {name for name, mark in marks.items() if confirmation(name, mark.sha256) in confirmed}
+
+
+def with_good_successor(repository: Repository, catalogue: Catalogue, points: Sequence[Manifest]) -> set[str]:
+    """The ids of those `points` after which a backup stays that has no known fault."""
+    if not points:
+        return set()
+    bad = failed_points(read_facts(repository)) | {point.id for point in damaged_points(repository, catalogue.points)}
+    good = [point for point in catalogue.points if point.id not in bad and not point.assessment.is_stale]
+    return {point.id for point in points if any(one.cluster == point.cluster and one.is_after(point) for one in good)}
 
 
 def marks_of(catalogue: Catalogue, commits: Collection[str]) -> Mapping[str, Manifest]:
     """The commit that has marked a point, by the id of the point. Only commits whose SHA-256 is in `commits` are considered."""
+    return {name: mark for name, mark in _marks(catalogue).items() if mark.sha256 in commits}
+
+
+def _marks(catalogue: Catalogue) -> dict[str, Manifest]:
     return {
         f"{lineage.id}-{sequence}": mark
         for lineage in catalogue.lineages
         for sequence, mark in lineage.states.marks.items()
-        if mark.sha256 in commits
     }
 
 
@@ -152,7 +179,9 @@ def overdue_points(
     return tuple(point for point in remove if point.id not in held)
 
 
-def notice(repository: Repository, catalogue: Catalogue, own_marks: Collection[str] = ()) -> str:
+def notice(
+    repository: Repository, catalogue: Catalogue, own_marks: Collection[str] = (), confirmed: Collection[str] = ()
+) -> str:
     """A warning if the marked points, or those that a sweep has named, look like a mistake or an attack; else an empty string.
 
     Regular maintenance marks few points at a time. A regular sweep names only marked points, and deletes them at once. The warning
@@ -162,7 +191,11 @@ def notice(repository: Repository, catalogue: Catalogue, own_marks: Collection[s
         return ""
     marked = read_marked_points(repository, catalogue)
     total = len(catalogue.points) + len(marked)
-    explained = {*marks_of(catalogue, own_marks), *lost_points(repository, marked)}
+    explained = {
+        *marks_of(catalogue, own_marks),
+        *deleted_by_hand(catalogue, confirmed),
+        *lost_points(repository, marked),
+    }
     marked = tuple(manifest for manifest in marked if manifest.id not in explained)
     marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
     unmarked = [manifest for manifest in marked if isinstance(marks[manifest.lineage][manifest.sequence].change, Sweep)]

@@ -27,7 +27,6 @@ from backstay.repository.lineage.maintenance_changes import Floor, Sweep
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import as_stored, still_readable
 
-GRACE = timedelta(hours=24)
 ORPHAN_AGE = timedelta(hours=96)
 """Younger runs that no manifest names may belong to an upload that is still running."""
 MANIFEST_AGE = timedelta(days=7)
@@ -96,6 +95,8 @@ class Inventory:
     """The lineages that continue another lineage which still has points."""
     uncompared: Collection[str] = ()
     """The ids of the points for which nothing proves that they may expire."""
+    deleted_by_hand: Collection[str] = ()
+    """The ids of the points that a person has deleted on this host. They need neither the policy's consent nor a proof."""
     proofs: Collection[str] = ()
     """The ids of the points whose manifests have the proof for an existing point."""
 
@@ -165,10 +166,11 @@ def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> st
         return "protected, until a day after its protection has ended"
     if point.id in inventory.pinned:
         return "in use, until the restore that reads it has ended"
-    if point.id in inventory.protected:
-        return inventory.protected[point.id]
-    if point.id in inventory.uncompared:
-        return "no later backup was compared with it, and nobody has released it"
+    if point.id not in inventory.deleted_by_hand:
+        if point.id in inventory.protected:
+            return inventory.protected[point.id]
+        if point.id in inventory.uncompared:
+            return "no later backup was compared with it, and nobody has released it"
     if inventory.age(mark) < inventory.grace:
         end = inventory.now - inventory.age(mark) + inventory.grace
         return f"marked at {mark.time:%Y-%m-%d %H:%M}, and can be brought back until {end:%Y-%m-%d %H:%M} UTC"

@@ -6,7 +6,8 @@
     4  remove documents about deleted points, and key slots of unused epochs (`orphans`)
 
 A sweep does not trust the commits of other hosts: a thief who takes over a host has its signing key, and can sign marks, merges and
-sweeps. So each sweep decides by itself. It deletes no backup without a proof (`history.proof`), and none that a given policy keeps.
+sweeps. So each sweep decides by itself. It deletes no backup without a proof (`history.proof`), and none that a given policy keeps,
+unless a person has deleted it on this very host (`confirmed_marks`).
 Without a policy, it refuses to delete more than a fifth of all points. In a copy of a repository, a sweep commits nothing, and
 deletes only objects that sweeps of the original repository have named.
 
@@ -27,8 +28,8 @@ from backstay.backups.retention.expired_batches import unneeded_batches
 from backstay.backups.retention.mark import commit_change, require_maintainer
 from backstay.backups.retention.merge_proof import MergeProofs, prove_rows
 from backstay.backups.retention.orphans import find_leftovers
-from backstay.backups.retention.policy_check import every_point, judge
-from backstay.backups.retention.reachability import FOREIGN_AGE, GRACE, Inventory, LineagePlan, plan_lineage
+from backstay.backups.retention.policy_check import deleted_by_hand, every_point, judge, with_good_successor
+from backstay.backups.retention.reachability import FOREIGN_AGE, Inventory, LineagePlan, plan_lineage
 from backstay.blobs.interface import Blob
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity, declare
@@ -36,7 +37,7 @@ from backstay.errors.suggest import advice
 from backstay.history.retained import proofs_of, uncompared_points
 from backstay.policy.retention.decide import Kept
 from backstay.policy.retention.guards import LARGEST_SHARE
-from backstay.policy.retention.policy import Policy
+from backstay.policy.retention.policy import GRACE, Policy
 from backstay.repository import object_names
 from backstay.repository.archive.index import batches_in
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
@@ -89,6 +90,7 @@ class SweepPlan:
     """The number of stored points, including marked ones and those that a sweep has named but not deleted."""
     merges: MergeProofs
     batches: tuple[Blob, ...] = ()
+    deleted_by_hand: Collection[str] = ()
 
     @property
     def waiting(self) -> tuple[tuple[str, str], ...]:
@@ -143,6 +145,7 @@ def plan_sweep(
     grace: timedelta = GRACE,
     policies: Sequence[ClusterPolicy] = (),
     proven: Collection[str] = (),
+    confirmed: Collection[str] = (),
     writer: str = "",
 ) -> SweepPlan:
     """Predict what `sweep` would do.
@@ -155,6 +158,9 @@ def plan_sweep(
     points = every_point(catalogue, inventory.sizes)
     uncompared = uncompared_points(repository, catalogue)
     inventory = replace(inventory, uncompared=uncompared, proofs=proofs_of(catalogue, points))
+    by_hand = deleted_by_hand(catalogue, confirmed)
+    replaced = with_good_successor(repository, catalogue, [point for point in points if point.id in by_hand])
+    inventory = replace(inventory, deleted_by_hand=replaced)
     if policies:
         extra = extra_backups(repository, points)
         inventory = _with_policies(inventory, catalogue, points, extra, read_facts(repository), policies)
@@ -169,6 +175,7 @@ def plan_sweep(
         points=len(points),
         merges=merges,
         batches=unneeded_batches(repository, catalogue, inventory.stored, inventory.pinned, now),
+        deleted_by_hand=replaced,
     )
 
 
@@ -181,6 +188,7 @@ def sweep(
     progress: Progress | None = None,
     policies: Sequence[ClusterPolicy] = (),
     proven: Collection[str] = (),
+    confirmed: Collection[str] = (),
     allow_many: bool = False,
 ) -> SweepResult:
     """Delete the points that were marked at least `grace` ago, and objects that no manifest names.
@@ -202,6 +210,7 @@ def sweep(
                 grace=grace,
                 policies=policies,
                 proven=proven,
+                confirmed=confirmed,
                 writer="" if key is None else key.public,
             )
             proven = plan.merges.rows
@@ -357,7 +366,7 @@ def _log_plan(plan: SweepPlan) -> None:
 
 
 def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
-    removed = len(plan.remove_points)
+    removed = sum(point.id not in plan.deleted_by_hand for point in plan.remove_points)
     without_history = len(plan.remove_history_of)
     if without_history > LARGEST_SHARE * plan.points:
         raise errors.RETENTION_REFUSED.error(

@@ -1,41 +1,98 @@
-"""`backstay backup`: add a backup of a running etcd, a snapshot file or a data directory to a repository."""
+"""`backstay backup`: back up the running etcd to every copy now, or add any source to one repository."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from datetime import datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from backstay import errors
+from backstay.backups.agent.destination import Stored
+from backstay.backups.all_copies.backups import Backup, BackupCopy
 from backstay.backups.companions.paths import LAYOUTS
-from backstay.backups.create.create import BackupPlan, BackupReport, plan_backup
+from backstay.backups.create.create import BackupPlan, plan_backup
 from backstay.backups.create.settings import BackupOptions
+from backstay.cli import invocation
 from backstay.cli.commands.restore.companions import companion_plain
-from backstay.cli.options.backup_arguments import DestinationArgument
+from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.packed_snapshots import adopt_log_option
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import ask_password, connection_options
-from backstay.cli.output.backups import point_plain, point_rows
+from backstay.cli.output.backups import point_rows
+from backstay.cli.output.copies import copy_plain, warn_of_failures
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.tables import pairs
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.tables import pairs, printable
 from backstay.errors import ExitStatus
-from backstay.errors.findings import Severity
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import OWN, arguments, suggest
 from backstay.history.holds import HISTORY_BREAK
 from backstay.repository.notes.tags import require_tag
 from backstay.repository.retention.holds import LONGEST_REASON
 from backstay.resolve.breaks import warn_of, warn_of_breaks
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.manual_backup import BackupRequest, ManualBackup
+from backstay.resolve.default_repository import configured_repositories
+from backstay.resolve.manual_backup import BackupRequest, ManualBackup, scheduled_cluster
+from backstay.resolve.repository_names import look_up
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.sources import LIVE
+from backstay.text.plural import counted, enumerated
 from backstay.text.values import size_text
+
+if TYPE_CHECKING:
+    from backstay.config.model import Cluster
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _NewBackup:
+    """What each place has `stored`, and the `failures` of the others."""
+
+    cluster: str
+    time: datetime
+    seconds: float
+    tags: tuple[str, ...]
+    stored: Mapping[str, Stored]
+    failures: Mapping[str, errors.BackstayError] = field(default_factory=dict)
+
+    @property
+    def backup(self) -> Backup:
+        """Its copies, those in repositories first."""
+        copies = (
+            BackupCopy(
+                place=name,
+                id=stored.point,
+                cluster=self.cluster,
+                time=self.time,
+                size=stored.bytes,
+                tags=self.tags,
+                manifest=stored.manifest,
+                facts=stored.facts,
+            )
+            for name, stored in self.stored.items()
+        )
+        return Backup(tuple(sorted(copies, key=lambda copy: copy.manifest is None)))
+
+    @property
+    def warnings(self) -> list[Finding]:
+        """Without the losses from before the last backup, which are no news."""
+        return [
+            finding
+            for stored in self.stored.values()
+            for finding in stored.findings
+            if finding.severity > Severity.NOTE and (stored.is_break or finding.code != HISTORY_BREAK.code)
+        ]
 
 
 @repository_command(
     examples="""
-    backstay backup /mnt/backups
+    backstay backup
+    backstay backup --tag before-upgrade --hold --reason "until 3.7 runs"
     backstay backup s3://bucket/etcd --from backup.db --cluster prod-1
-    backstay backup /mnt/backups --tag before-upgrade --hold --reason "until 3.7 runs"
     backstay backup /mnt/backups --with-companions kubeadm --companion-recipient age1...
     backstay backup /mnt/backups --dry-run
     """,
@@ -53,7 +110,7 @@ from backstay.text.values import size_text
     "--cluster",
     default="",
     metavar="NAME",
-    help="The name of the cluster; default: `etcd`. If REPO is a name from backstay.toml, the default comes from that file.",
+    help="The name of the cluster. The default comes from backstay.toml, or is `etcd`.",
 )
 @click.option(
     "--tag", multiple=True, metavar="TEXT", help="A name by which you can find the backup later; may be repeated."
@@ -84,7 +141,7 @@ from backstay.text.values import size_text
     help="The directory for the temporary snapshot.",
 )
 @adopt_log_option
-@click.argument("repository", cls=DestinationArgument, metavar="[REPO]")
+@copies_argument()
 def command(
     call: RepositoryCall,
     *,
@@ -99,19 +156,19 @@ def command(
     adopt_log: bool,
     connection: ConnectionSettings,
 ) -> int:
-    """Add a backup of an etcd to REPO. Most backups store only what is new since the last one, but each backup restores
-    everything.
+    """Make a backup now: one snapshot, for every copy in backstay.toml, or only for REPO. Most backups store only what is new since
+    the last one, but each backup restores everything.
 
     The source is verified first, and refused if it is damaged. This host remembers its last backup in --state-dir; if that record
     is lost, the next backup stores everything again. No identity (secret key) is needed. The exit status is 3 if the backup was
-    made with a warning, for example because etcd has lost data since the last backup, or because Vault did not answer.
+    made with a warning, for example because etcd has lost data since the last backup, or because one copy could not be reached.
 
     --with-companions also stores the files that a restore of the control plane needs: certificates, static manifests, the
     EncryptionConfiguration, kubeconfigs and tokens. --companion-recipient encrypts these files for another public key. Then a
     person can restore etcd's data without getting the cluster's private keys.
 
-    If backstay.toml has the cluster and REPO, the command uses the settings of that file, also its `companions`. If it has
-    only one repository, you can leave REPO out.
+    If backstay.toml has the cluster and REPO, the command uses the settings of that file, also its `companions`. Without REPO,
+    it is `backstay run --now` without the drill, and tags are not encrypted. Another source or other companions need REPO.
 
     For backups on a schedule, use `backstay run`; for a plain file, `backstay snapshot save`.
     """
@@ -130,30 +187,148 @@ def command(
         adopt_log=adopt_log,
         is_dry_run=call.dry_run,
     )
-    backup = ManualBackup(request, call.access, call.reporting)
     keep_small_blocks()
+    scheduled = None if call.location else scheduled_cluster(request, call.access)
+    if scheduled is None:
+        return _back_up_to_one(_with_repository(call), request, tag, why)
     if call.dry_run:
-        _show_plan(call, backup)
+        _show_plan_for_all(call, request, scheduled)
+        return ExitStatus.OK
+    return _back_up_to_all(call, replace(request, cluster=scheduled.name), tag, why)
+
+
+def _back_up_to_all(call: RepositoryCall, request: BackupRequest, tags: tuple[str, ...], why: str) -> int:
+    """The run of `run --now`, so that the schedule, the alerts, the metrics and the other hosts know of the backup."""
+    from backstay.daemon.options import RunOptions
+    from backstay.daemon.single_run import back_up_now
+
+    options = RunOptions(
+        cluster=request.cluster,
+        connection=request.connection,
+        access=call.access,
+        scratch=request.scratch,
+        is_requested=True,
+        is_backup=True,
+        is_dry_run=False,
+        ask_password=ask_password,
+        keep_log=invocation.current().log.keep,
+    )
+    report = back_up_now(options, call.reporting)
+    failures = {outcome.name: outcome.failure for outcome in report.outcomes if outcome.failure is not None}
+    if not report.has_saved:
+        raise report.source_failure or next(iter(failures.values()))
+    new = _NewBackup(
+        cluster=report.cluster,
+        time=report.started,
+        seconds=report.seconds,
+        tags=tags,
+        stored={outcome.name: outcome.stored for outcome in report.outcomes if outcome.stored is not None},
+        failures=failures,
+    )
+    return _finish(call, new, why, public_tags=tags)
+
+
+def _back_up_to_one(call: RepositoryCall, request: BackupRequest, tags: tuple[str, ...], why: str) -> int:
+    backup = ManualBackup(replace(request, location=call.location), call.access, call.reporting)
+    if call.dry_run:
+        _show_plan(call, backup, [call.name])
         return ExitStatus.OK
     with call.progress() as progress, call.opened() as repository:
-        report = backup.create(repository, BackupOptions(tags=tag), progress)
-        is_held = bool(why) and backup.hold(repository, report.point.manifest, why)
+        report = backup.create(repository, BackupOptions(tags=tags), progress)
         if report.broken is not None:
             call.reporting.warn(f"since the last backup, {report.broken}", code=HISTORY_BREAK.code)
             warn_of_breaks(repository, call.access, backup.settings.cluster, call.reporting)
-        warnings = [found for found in (*backup.gaps(repository), *report.findings) if found.severity > Severity.NOTE]
-    warn_of(warnings, call.reporting)
-    call.show({**as_data(report), "held": is_held}, lambda: as_text(report) + (f"\n\nHeld: {why}" if is_held else ""))
-    return ExitStatus.WARNINGS if warnings or report.broken or is_held != bool(why) else ExitStatus.OK
+        stored = Stored.of(report, (*backup.gaps(repository), *report.findings))
+    point = report.point.manifest
+    new = _NewBackup(
+        cluster=point.cluster, time=point.time, seconds=report.seconds, tags=tags, stored={call.name: stored}
+    )
+    return _finish(call, new, why)
 
 
-def _show_plan(call: RepositoryCall, backup: ManualBackup) -> None:
+def _with_repository(call: RepositoryCall) -> RepositoryCall:
+    """`call` for the repository that it names, or for the only one in backstay.toml. Raises `USAGE`, also for plain files."""
+    if call.location:
+        return _call_for(call, call.name)
+    names = [named.entry.name for named in configured_repositories(call.access.config, call.environment)]
+    if len(names) != 1:
+        raise errors.USAGE.error(
+            "you must specify the repository, or a cluster of backstay.toml",
+            why="all copies get only the backup of such a cluster, with its own endpoints and companions",
+            next_step=f"add --cluster NAME, or one of these repositories: {', '.join(names) or 'none'}",
+        )
+    return _call_for(call, names[0])
+
+
+def _call_for(call: RepositoryCall, name: str) -> RepositoryCall:
+    named = look_up(name, call.access.config, call.environment, Path())
+    if named is None:
+        return call
+    access = replace(call.access.of(named.configuration), named=named)
+    return RepositoryCall(named.entry.location, access, call.reporting, call.output, call.dry_run)
+
+
+def _finish(call: RepositoryCall, new: _NewBackup, why: str, public_tags: Sequence[str] = ()) -> int:
+    """Hold and tag the backup, and print it. A failure is only a warning, because the backup exists and must not be repeated."""
+    is_held, unlocked = _hold(call, new, why) if why else (False, [])
+    are_tagged = [_tag(call, new, tag) for tag in public_tags]
+    warnings = [*new.warnings, *unlocked]
+    warn_of(dict.fromkeys(warnings), call.reporting)
+    for name, problem in new.failures.items():
+        call.reporting.warn(f"{name} did not get the backup: {problem}; {problem.next_step}", code=problem.kind.code)
+    call.show(
+        {**_as_data(new), "held": is_held},
+        lambda: _as_text(new, why if is_held else "", in_full=call.reporting.verbose),
+    )
+    is_break = any(stored.is_break for stored in new.stored.values())
+    is_complete = not new.failures and all(are_tagged) and is_held == bool(why)
+    return ExitStatus.OK if is_complete and not (warnings or is_break) else ExitStatus.WARNINGS
+
+
+def _hold(call: RepositoryCall, new: _NewBackup, why: str) -> tuple[bool, list[Finding]]:
+    """Returns whether every copy is held, and the findings about locks."""
+    copies = call.all_copies(new.cluster)
+    unlocked: list[Finding] = []
+    with suppress(errors.BackstayError):  # `failures` has it
+        _, unlocked = copies.add_hold(new.backup, why, None)
+    named = arguments(filter(None, (call.name, new.backup.first.id)))
+    again = suggest(OWN, "backstay hold add {} --reason {}", named, why)
+    warn_of_failures(copies, call.reporting, "has the backup, but it is NOT protected from deletion", again=again)
+    return not copies.failures, unlocked
+
+
+def _tag(call: RepositoryCall, new: _NewBackup, tag: str) -> bool:
+    """Returns whether every copy has the tag."""
+    copies = call.all_copies(new.cluster)
+    with suppress(errors.BackstayError):  # `failures` has it
+        copies.add_tag(new.backup, tag)
+    again = suggest(OWN, "backstay tag {} {}", new.backup.first.id, tag)
+    warn_of_failures(copies, call.reporting, "has the backup, but not its tag", again=again)
+    return not copies.failures
+
+
+def _show_plan_for_all(call: RepositoryCall, request: BackupRequest, cluster: Cluster) -> None:
+    """The details are those of the first repository."""
+    places = list(cluster.places)
+    first = next((name for name in places if name not in cluster.plain_copies), None)
+    if first is None:
+        data = {"cluster": cluster.name, "repositories": places}
+        call.show(data, lambda: f"Would back up {cluster.name} to {enumerated(places)}.")
+        return
+    call = _call_for(call, first)
+    request = replace(request, location=call.location, cluster=cluster.name)
+    _show_plan(call, ManualBackup(request, call.access, call.reporting), places)
+
+
+def _show_plan(call: RepositoryCall, backup: ManualBackup, places: Sequence[str]) -> None:
     with call.progress() as progress, call.opened() as repository, backup.open_source(progress) as source:
         plan = plan_backup(source, backup.settings.cluster, call.state(repository), call.now(), progress)
     companions, left_out = backup.settings.read_companions()
     warn_of(left_out, call.reporting)
     files = [] if companions is None else [companion_plain(file.listed) for file in companions.files]
-    call.show({**_plan_data(plan), "companions": files}, lambda: _plan_text(plan, len(files)))
+    call.show(
+        {**_plan_data(plan), "companions": files, "repositories": places}, lambda: _plan_text(plan, len(files), places)
+    )
 
 
 def _reason(hold: bool, reason: str, tags: tuple[str, ...]) -> str:
@@ -171,28 +346,39 @@ def _reason(hold: bool, reason: str, tags: tuple[str, ...]) -> str:
     return (reason.strip() or ", ".join(tags)[:LONGEST_REASON] or "protected from the beginning") if hold else ""
 
 
-def as_data(report: BackupReport) -> dict[str, Plain]:
-    """The new backup for JSON and YAML; keys are stable."""
+def _as_data(new: _NewBackup) -> dict[str, Plain]:
+    """The new backup for JSON and YAML; keys are stable. All but `copies` and `failed` are about the first copy."""
+    first = new.backup.first
+    stored = new.stored[first.place]
     return {
-        **point_plain(report.point.manifest, report.point.facts),
-        "new_bytes": report.point.new_bytes,
-        "base": bool(report.point.base_reason),
-        "base_reason": report.point.base_reason,
-        "seconds": round(report.seconds, 3),
+        **copy_plain(first),
+        "new_bytes": stored.bytes,
+        "base": bool(stored.base_reason),
+        "base_reason": stored.base_reason,
+        "seconds": round(new.seconds, 3),
+        "copies": [{"name": name, "id": one.point, "new_bytes": one.bytes} for name, one in new.stored.items()],
+        "failed": [*new.failures],
     }
 
 
-def as_text(report: BackupReport) -> str:
-    """The new backup for people."""
-    base = report.point.base_reason
-    what = f"a full backup, because {base}" if base else "what is new since the last backup"
-    return pairs(
-        [
-            *point_rows(report.point.manifest, report.point.facts),
-            ("Stored", f"{size_text(report.point.new_bytes)}: {what}"),
-            ("Seconds", f"{report.seconds:.1f}"),
-        ]
-    )
+def _as_text(new: _NewBackup, why_held: str, *, in_full: bool) -> str:
+    first = new.backup.first
+    stored = new.stored[first.place]
+    parts = [] if first.facts is None else [counted(first.facts.keys, "key")]
+    parts.append(f"{size_text(stored.bytes)} of new data")
+    parts += [f"tag {tag}" for tag in new.tags]
+    text = paragraph(printable(f"Saved to {enumerated(new.stored)}: {', '.join(parts)}."))
+    if why_held:
+        text += "\n" + paragraph(printable(f"Held: {why_held}"))
+    if not in_full:
+        return text
+    rows = [] if first.manifest is None else point_rows(first.manifest, first.facts, new.tags)
+    for name, one in new.stored.items():
+        rows.append(
+            ("Stored", f"{one.point} in {name}, {size_text(one.bytes)}" + (f": {one.note}" if one.note else ""))
+        )
+    rows.append(("Seconds", f"{new.seconds:.1f}"))
+    return f"{text}\n\n{pairs(rows)}"
 
 
 def _plan_data(plan: BackupPlan) -> dict[str, Plain]:
@@ -207,11 +393,12 @@ def _plan_data(plan: BackupPlan) -> dict[str, Plain]:
     }
 
 
-def _plan_text(plan: BackupPlan, companions: int) -> str:
+def _plan_text(plan: BackupPlan, companions: int, places: Sequence[str]) -> str:
     what = f"a full backup, because {plan.base_reason}" if plan.base_reason else f"{plan.new_revisions} new revisions"
     return pairs(
         [
             ("Would back up", f"{plan.cluster} at revision {plan.revision}"),
+            ("To", enumerated(places)),
             ("Keys", f"{plan.keys} in {plan.records} records"),
             ("Would store", what),
             *((("Other files", f"{companions} files"),) if companions else ()),

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -11,27 +10,34 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
-from backstay.backups.retention.mark import require_maintainer
-from backstay.backups.retention.object_lock import lock_held
+from backstay.backups.all_copies.backups import (
+    Backup,
+    BackupCopy,
+    State,
+    in_state,
+    named_backups,
+    only_copies,
+)
+from backstay.backups.all_copies.holds import SharedHold, match_holds
+from backstay.backups.all_copies.place import Place
+from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import chosen_file, given_time, switch_option
 from backstay.cli.output.backups import time_plain
+from backstay.cli.output.copies import copies_plain, show_of_first, warn_of_failures
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.tables import columns
+from backstay.cli.output.times import moment
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import advice
-from backstay.history.retained import uncompared_points
-from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.notes.releases import Release, put_release
-from backstay.repository.points.selection import choose_point
-from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import same_holds
-from backstay.repository.retention.holds import LONGEST_REASON, Hold, put_hold, read_holds, release_hold
+from backstay.errors.suggest import OWN, advice, options, suggest
+from backstay.repository.points.selection import LATEST
+from backstay.repository.retention.holds import LONGEST_REASON, Hold
+from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.repositories import Access
 from backstay.resolve.retention_policy import with_entry_of
-from backstay.text.times import moment_text
+from backstay.text.plural import enumerated
 
 if TYPE_CHECKING:
     from backstay.backups.agent.status import ClusterStatus
@@ -77,7 +83,8 @@ def _parse_until(text: str, now: datetime) -> datetime:
 
 @repository_command(
     examples="""
-    backstay hold add /mnt/backups --reason "before the upgrade to 3.7"
+    backstay hold add --reason "before the upgrade to 3.7"
+    backstay hold add 5d1c9f3a77e2b014-12 --reason audit
     backstay hold add /mnt/backups --at 2026-11-25T00:10 --reason "incident 4711" --until 2027-06-30
     """,
     changes=True,
@@ -96,64 +103,88 @@ def _parse_until(text: str, now: datetime) -> datetime:
     metavar="TIME",
     help="When the protection ends. Without this option, only `backstay hold remove` ends it.",
 )
-def add(call: RepositoryCall, *, at: str, cluster: str, reason: str, until: str) -> int:
-    """Protect one backup of REPO from deletion, until a date or until `backstay hold remove`. No rule of retention
-    deletes it.
+@copies_argument(most_following=1)
+@click.argument("backup", required=False, metavar="[BACKUP]")
+def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reason: str, until: str) -> int:
+    """Protect one backup from deletion in every copy, or only in REPO, until a date or until `backstay hold remove`. No rule
+    of retention deletes it. BACKUP is the same as --at.
 
-    If backstay.toml says `lock = true`, the storage locks the backup and the hold too. The exit status is 3 if that fails.
+    If backstay.toml says `lock = true`, the storage locks the backup and the hold too. The exit status is 3 if that fails, or if a
+    copy could not be changed.
     """
     now = call.now()
     end = _parse_until(until, now) if until else None
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
-    unlocked: tuple[Finding, ...] = ()
-    with call.opened() as opened:
-        points = read_catalogue(opened).require_sound().of_cluster(cluster)
-        point = choose_point(opened, points, at)
-        if call.dry_run:
-            hold = Hold("", now, reason, end, (point.id,))
-        else:
-            key = call.state(opened).signing_key()
-            hold = put_hold(opened, [point], reason, end, key, now=now, entropy=os.urandom)
-            call.state(opened).keep_holds(opened)
-            named = with_entry_of(call.location, call.access).named
-            unlocked = lock_held(opened, now) if named is not None and named.entry.lock else ()
+    if backup is not None and at != LATEST:
+        raise errors.USAGE.error(f"you named two backups: `{backup}`, and `{at}` with --at")
+    copies = call.all_copies(cluster)
+    chosen = copies.choose(at if backup is None else backup)
+    holds = {copy.place: Hold("", now, reason, end, (copy.id,)) for copy in chosen.copies}
+    unlocked: list[Finding] = []
+    if not call.dry_run:
+        holds, unlocked = copies.add_hold(chosen, reason, end)
+    hold = next(iter(holds.values()))
     word = "Would hold" if call.dry_run else f"Hold {hold.id}:"
+    where = "" if call.location else f" in {enumerated(holds)}"
     call.show(
-        {**_hold_plain(hold, now), "changed": not call.dry_run},
-        lambda: f"{word} {point.id}, {_state_text(hold, now)}",
+        {**_hold_plain(hold, now), "copies": copies_plain(chosen, holds), "changed": not call.dry_run},
+        lambda: wrapped_lines(f"{word} {chosen.first.id}{where}, {_state_text(hold, now)}"),
     )
     for finding in unlocked:
         call.reporting.warn(finding.sentence, code=finding.code)
-    return ExitStatus.WARNINGS if unlocked else ExitStatus.OK
+    limit = options("--until", [time_plain(end)] if end else [])
+    again = suggest(OWN, "backstay hold add {} --reason {}{}", chosen.first.id, reason, limit)
+    status = warn_of_failures(copies, call.reporting, "did not get the hold", again=again)
+    return ExitStatus.WARNINGS if unlocked else status
 
 
 @repository_command(
     examples="""
-    backstay hold list /mnt/backups
+    backstay hold list
     backstay hold list /mnt/backups --ended -o json
     """
 )
 @switch_option("--ended", default=False, help="Also list ended protections.")
+@copies_argument()
 def list_holds(call: RepositoryCall, *, ended: bool) -> None:
-    """List the protected backups of REPO, oldest protection first."""
+    """List the protected backups in all copies, or only in REPO, oldest protection first.
+
+    JSON and YAML have the holds of the first repository.
+    """
     now = call.now()
-    with call.opened() as opened:
-        holds = [hold for hold in read_holds(opened) if ended or hold.is_active(now)]
+    copies = call.all_copies()
+    _, holds = _read_holds(copies, lambda hold: ended or hold.is_active(now), with_backups=len(copies.names) > 1)
 
     def table() -> str:
         if not holds:
             return "No backup is protected."
-        rows = [(hold.id, ",".join(hold.points), _state_text(hold, now), hold.by, hold.reason) for hold in holds]
-        return columns(("HOLD", "BACKUP", "STATE", "BY", "REASON"), rows)
+        header = ("HOLD", "BACKUP", "STATE", "BY", *(() if call.location else ("COPIES",)), "REASON")
+        return columns(header, [row(one.first, one.places) for one in holds], optional=("BY",))
 
-    call.show([_hold_plain(hold, now) for hold in holds], table)
+    def row(hold: Hold, places: Sequence[str]) -> tuple[str, ...]:
+        where = () if call.location else (",".join(places),)
+        return (hold.id, ",".join(hold.points), _state_text(hold, now), hold.by, *where, hold.reason)
+
+    first = copies.names[0]
+    listed = [{**_hold_plain(one.first, now), "repositories": [*one.places]} for one in holds if first in one.places]
+    show_of_first(call, copies, listed, table)
+
+
+def _read_holds(
+    copies: AllCopies, is_wanted: Callable[[Hold], bool], *, with_backups: bool = True
+) -> tuple[list[Backup], list[SharedHold]]:
+    """The backups and the wanted holds. Unlike `AllCopies.backups`, this works while a list of backups is damaged."""
+    read = copies.read(lambda place: (place.copies() if with_backups else [], place.holds()))
+    backups = copies.match(listed for listed, _ in read.values())
+    return backups, match_holds({name: list(filter(is_wanted, holds)) for name, (_, holds) in read.items()}, backups)
 
 
 @repository_command(
     examples="""
     backstay hold remove --reason "cleaned up"
-    backstay hold remove /mnt/backups 5d1c9f3a77e2b014 --reason "the upgrade is done"
+    backstay hold remove before-upgrade --reason "the upgrade is done"
+    backstay hold remove /mnt/backups 5d1c9f3a77e2b014 --reason "the audit is over"
     backstay hold remove /mnt/backups cf999661f967bdaf-42 --reason "cp3 was retired"
     """,
     changes=True,
@@ -168,7 +199,7 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 @click.option(
     "--at", default="", metavar="TIME", help="Without HOLD: of several losses, the one after the backup of this time."
 )
-@click.argument("repository", required=False, default="", metavar="[REPO]")
+@copies_argument(most_following=1, default="")
 @click.argument("hold", required=False, metavar="[HOLD]")
 def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str, at: str) -> int:
     """Accept the loss that `backstay status` shows, or end one protection. The repository records who did it.
@@ -176,7 +207,7 @@ def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str,
     Without HOLD, the backup before that loss may expire in all repositories of its cluster. Holds that a person has made stay.
     The exit status is 3 if a repository could not be changed.
 
-    HOLD is an id from `backstay hold list`, and concerns only REPO.
+    HOLD is an id from `backstay hold list`. Without REPO, it ends in every copy, and the id or the tag of its backup works too.
     HOLD can also be the id of a backup that stays because no later backup was compared with it; `backstay list` names these.
     Even if the backup has expired, `retention sweep` keeps it for one more day by default.
     """
@@ -186,8 +217,7 @@ def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str,
         return _accept_loss(call, cluster, given_time(at, "--at") if at else None, reason)
     if at or cluster:
         raise errors.USAGE.error("--at and --cluster choose a loss, so they cannot be combined with HOLD")
-    _remove_by_id(call, hold, reason)
-    return ExitStatus.OK
+    return _remove_named(call, hold, reason)
 
 
 def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason: str) -> int:
@@ -243,69 +273,105 @@ def _read_statuses(call: RepositoryCall, cluster: str) -> tuple[list[ClusterStat
     return statuses, access
 
 
-def _remove_by_id(call: RepositoryCall, hold: str, reason: str) -> None:
+def _remove_named(call: RepositoryCall, word: str, reason: str) -> int:
     now = call.now()
-    with call.opened() as opened:
-        if "-" in hold:
-            _release_backup(call, opened, hold, reason)
-            return
-        every = read_holds(opened)
-        found = [candidate for candidate in every if candidate.id == hold]
-        if not found or not found[0].is_active(now):
-            raise errors.USAGE.error(
-                f"no backup is protected by a hold with the id `{hold}`",
-                where=call.location,
-                next_step=advice("list the ids with `backstay hold list REPO`"),
-            )
-        ended = found[0]
-        if not call.dry_run:
-            key = call.state(opened).maintaining_key()
-            for other in same_holds(ended, every):
-                release_hold(opened, other, reason, key, now=now, entropy=os.urandom)
-            ended = release_hold(opened, ended, reason, key, now=now, entropy=os.urandom)
-        lines = list(_without_hold(opened, ended, every, now, is_dry_run=call.dry_run))
+    copies = call.all_copies()
+    backups, holds = _read_holds(copies, lambda hold: hold.is_active(now))
+    named = named_backups(backups, word, now)
+    ending = [hold for hold in holds if hold.has_id(word)]
+    if not ending and not call.location:
+        ending = _holds_of(named, holds, word)
+    if ending:
+        _end_holds(call, copies, backups, ending, holds, reason)
+    elif released := in_state((backup for backup in named if backup.has_id(word)), State.KEPT, State.MARKED):
+        _release_backup(call, copies, released[0], reason)
+    else:
+        unknown = errors.USAGE.error(
+            f"no backup is protected by a hold with the id `{word}`",
+            where=call.location,
+            why="there is no hold and no backup with this id",
+            next_step=advice(
+                "list the ids with `backstay hold list REPO`"
+                if call.location
+                else "list the ids with `backstay hold list`"
+            ),
+        )
+        raise next(iter(copies.failures.values()), unknown)
+    again = suggest(OWN, "backstay hold remove {} --reason {}", word, reason)
+    return warn_of_failures(copies, call.reporting, "may still protect the backup", again=again)
+
+
+def _holds_of(backups: Sequence[Backup], holds: Sequence[SharedHold], word: str) -> list[SharedHold]:
+    """The hold that a person has put on one of `backups`. Raises `USAGE` for several, because one may be somebody else's."""
+    by_hand = (hold for hold in holds if hold.first.break_kind is None)
+    found = [hold for hold in by_hand if any(map(hold.protects, backups))]
+    if len({(hold.first.points, hold.first.reason) for hold in found}) > 1:
+        raise errors.USAGE.error(
+            f"`{word}` fits {len(found)} holds",
+            why="; ".join(f"{hold.first.id}: {hold.first.reason}" for hold in found),
+            next_step="write the id of the hold",
+        )
+    return found
+
+
+def _end_holds(
+    call: RepositoryCall,
+    copies: AllCopies,
+    backups: Sequence[Backup],
+    ending: Sequence[SharedHold],
+    active: Sequence[SharedHold],
+    reason: str,
+) -> None:
+    def release(place: Place) -> list[Hold]:
+        own = [hold.by_place[place.name] for hold in ending if place.name in hold.by_place]
+        return own if call.dry_run else [place.release_hold(hold, reason) for hold in own]
+
+    def fate(backup: Backup) -> str:
+        if any(hold.protects(backup) and not any(map(hold.ends_with, ending)) for hold in active):
+            return "still has another hold"
+        return "could then expire" if call.dry_run else "may expire now"
+
+    ended = copies.run(release, (name for hold in ending for name in hold.places))
+    freed = [backup for backup in in_state(backups, State.KEPT) if any(hold.protects(backup) for hold in ending)]
+    lines = [f"The backup of {moment(backup.first.time)} {fate(backup)}." for backup in freed]
+    first = next(iter(ended.values()))[0]
     call.show(
-        {**_hold_plain(ended, now), "changed": not call.dry_run}, lambda: "\n".join(lines) or "The hold has ended."
+        {**_hold_plain(first, call.now()), "repositories": [*ended], "changed": not call.dry_run},
+        lambda: "\n".join(lines) or "The hold has ended.",
     )
 
 
-def _without_hold(
-    repository: Repository, ended: Hold, every: Sequence[Hold], now: datetime, *, is_dry_run: bool
-) -> Iterator[str]:
-    """What becomes of each backup of the hold that has `ended`."""
-    gone = {hold.id for hold in (ended, *same_holds(ended, every))}
-    held = {point for hold in every if hold.id not in gone and hold.is_active(now) for point in hold.points}
-    for point in (point for point in read_catalogue(repository).points if point.id in ended.points):
-        fate = "still has another hold" if point.id in held else "could then expire" if is_dry_run else "may expire now"
-        yield f"The backup of {moment_text(point.time, now)} UTC {fate}."
-
-
-def _release_backup(call: RepositoryCall, repository: Repository, name: str, reason: str) -> None:
+def _release_backup(call: RepositoryCall, copies: AllCopies, backup: Backup, reason: str) -> None:
     """Let a backup expire with which no later one was compared. Raises `USAGE` for any other backup."""
-    now, catalogue = call.now(), read_catalogue(repository).require_sound()
-    point = next((point for point in (*catalogue.points, *catalogue.expired) if point.id == name), None)
-    holds = [hold for hold in read_holds(repository) if hold.is_active(now) and name in hold.points]
-    next_step = advice(
-        "`backstay hold list REPO` shows the holds, and `backstay list REPO` the backups that need a release"
+    refusals = copies.run_on([backup], lambda place, own: _why_not_released(place, own[0], call.now()))
+    waiting = only_copies([backup], lambda copy: copy.place in refusals and refusals[copy.place] is None)
+    if not waiting:
+        raise next(filter(None, refusals.values()))
+    if not call.dry_run:
+        copies.run_on(waiting, lambda place, own: place.release_backup(own[0], reason))
+    first = backup.first
+    fate = "could then expire" if call.dry_run else "may expire now"
+    call.show(
+        {"id": first.id, "points": [first.id], "reason": reason, "active": False, "changed": not call.dry_run},
+        lambda: f"The backup of {moment(first.time)} {fate}.",
     )
-    if point is None:
-        why = "there is no hold and no backup with this id"
-    elif holds:
+
+
+def _why_not_released(place: Place, copy: BackupCopy, now: datetime) -> errors.BackstayError | None:
+    holds = [hold for hold in place.holds() if hold.is_active(now) and copy.id in hold.points]
+    kept = [one.id for one in place.copies() if one.cluster == copy.cluster and one.state is State.KEPT]
+    next_step = advice(
+        "`backstay hold list {}` shows the holds, and `backstay list {}` the backups that need a release",
+        place.name,
+        place.name,
+    )
+    if holds:
         why = f"it has the hold {holds[0].id}: {holds[0].reason}"
-        next_step = advice("to end that hold, run `backstay hold remove REPO {} --reason TEXT`", holds[0].id)
-    elif name not in uncompared_points(repository, catalogue):
+        next_step = advice("to end that hold, run `backstay hold remove {} {} --reason TEXT`", place.name, holds[0].id)
+    elif copy.id not in place.uncompared():
         why = "only the rules of retention keep it"
-    elif point in catalogue.of_cluster(point.cluster)[-1:]:
+    elif copy.id in kept[-1:]:
         why = "it is the newest backup, and the next one will be compared with it"
     else:
-        if not call.dry_run:
-            key = call.state(repository).maintaining_key()
-            require_maintainer(repository, key)
-            put_release(repository, Release(now, (name,), reason=reason), key, os.urandom)
-        fate = "could then expire" if call.dry_run else "may expire now"
-        call.show(
-            {"id": name, "points": [name], "reason": reason, "active": False, "changed": not call.dry_run},
-            lambda: f"The backup of {moment_text(point.time, now)} UTC {fate}.",
-        )
-        return
-    raise errors.USAGE.error(f"`{name}` cannot be released", where=call.location, why=why, next_step=next_step)
+        return None
+    return errors.USAGE.error(f"`{copy.id}` cannot be released", where=place.name, why=why, next_step=next_step)

@@ -1,51 +1,68 @@
-"""`backstay list`: the backups of a repository, and the times that its archive covers."""
+"""`backstay list`: the backups and their copies, and the times that the archive covers."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from typing import TypeAlias
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
 
 from backstay import errors
+from backstay.backups.all_copies.backups import Backup, BackupCopy, State, in_state
+from backstay.backups.all_copies.place import Place
+from backstay.backups.all_copies.repository_place import RepositoryPlace
 from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
+from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.policy_check import notice, read_marked_points
+from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.shared import Format, switch_option
 from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import (
     SEALED,
-    Verified,
-    point_plain,
     say_other_clusters,
     say_shared_names,
     verified_cell,
 )
-from backstay.cli.output.line_wrap import is_screen, paragraph
+from backstay.cli.output.copies import copy_plain, show_of_first
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import fitted, is_screen, paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import Align, Cell, columns, printable
 from backstay.cli.output.times import ZONE_NOTE, time_cell
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, advice, suggest
+from backstay.errors.suggest import advice, arguments
 from backstay.history.retained import left_behind
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.archive.timeline import Timeline
-from backstay.repository.lineage.catalogue import read_catalogue, readable_facts, without_lost_history
-from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.notes.tags import all_tags, read_tags, tags_by_point
-from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.verification_results import rank
 from backstay.repository.repository import Repository
+from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.folders import is_folder
 from backstay.text.plural import counted
 from backstay.text.times import need_seconds
 from backstay.text.values import size_text
 
-_Known: TypeAlias = tuple[Manifest, PointFacts | None, Verified, tuple[str, ...]]
-_HEADER = ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "SIZE", Cell("VERIFIED", "CHECKED"), "TAGS")
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Listing:
+    """What `list` has read in one place. `size` is None if nothing shows it."""
+
+    copies: Sequence[BackupCopy]
+    size: int | None
+    spans: Sequence[ArchivedSpan] = ()
+    staying: Mapping[str, str] = field(default_factory=dict)
+    """Why a backup cannot expire, by its id."""
+    odd_marks: str = ""
+    damage: Sequence[errors.BackstayError] = ()
+    is_unchecked: bool = False
 
 
 @repository_command(
     examples="""
-    backstay list /mnt/backups
+    backstay list
     backstay list s3://bucket/etcd --identity operator.key --cluster prod-1
     backstay list /mnt/backups -o json | jq '.[-1].id'
     """
@@ -55,9 +72,12 @@ _HEADER = ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "SIZE", Cell("VERIFIED",
     "--expired", help="List the backups that are marked for deletion; `retention undelete` can still keep them."
 )
 @switch_option("--archive", help="List the periods in which any second can be restored, and the gaps between them.")
+@copies_argument()
 def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: bool) -> int:
-    """List the backups in REPO, oldest first. Other commands take an id from this list as BACKUP.
+    """List the backups, oldest first, with the copies that have them and the room that each copy takes. Other commands take an id
+    from this list as BACKUP.
 
+    With REPO, only its backups are listed. Without it, JSON, YAML, --archive and the exit status are those of the first repository.
     REPO may also be a folder of snapshot files; each file is then read and verified.
 
     A narrow terminal gets fewer columns; a pipe gets all of them, with exact times.
@@ -65,7 +85,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     Without an identity you see times and sizes, but no revisions and no number of keys. If the signed list of backups is broken,
     the command lists the backups that it can still trust, and then fails with exit status 6.
     """
-    if is_folder(call.location):
+    if call.location and call.access.named is None and is_folder(call.location):
         from backstay.cli.output.folder import show_listed
 
         if expired or archive:
@@ -75,86 +95,171 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
             )
         show_listed(call, call.location, call.access.unpacking(), cluster)
         return ExitStatus.OK
-    with call.opened(accepts_remains=True) as opened:
-        catalogue = read_catalogue(opened)
-        warn_of_breaks(opened, call.access, cluster, call.reporting)
-        chosen = read_marked_points(opened, catalogue) if expired else catalogue.points
-        points = [manifest for manifest in chosen if cluster in ("", manifest.cluster)]
-        if archive:
-            found = spans_of(opened, points, call.reporting, needs_key=True)
-            call.show(spans_plain(found), lambda: spans_table(found))
-            return ExitStatus.OK
-        spans = spans_of(opened, points, call.reporting) if call.output is Format.TABLE else None
-        results = read_facts(opened)
-        verified = newest_by_point(results)
-        tags = tags_by_point(read_tags(opened))
-        told = notice(opened, catalogue, call.state(opened).own_marks())
-        staying = left_behind(opened, catalogue)
-        say_shared_names(opened, points, call.reporting)
-        known = [
-            (point, readable_facts(opened, point), verified.get(point.id), tags.get(point.id, ()))
-            for point in (without_lost_history(opened, listed) for listed in points)
-        ]
-    place = call.location if call.access.named is None else call.access.named.entry.name
+    copies = call.all_copies(cluster)
+    state = State.MARKED if expired else State.KEPT
+    if archive:
+        _show_archive(call, copies, cluster, state)
+        return ExitStatus.OK
+    listings = copies.read(partial(_read, call, copies, cluster, state), accepts_remains=True)
+    backups = in_state(copies.match(listing.copies for listing in listings.values()), state)
+    first = copies.names[0]
+    rows = [] if call.output is Format.TABLE else _as_data(backups, listings, first)  # slow for thousands of backups
     nothing = "Nothing is marked." if expired else "No backups yet."
-    call.show(
-        []  # slow for thousands of backups, and a table does not need it
-        if call.output is Format.TABLE
-        else [{**point_plain(*backup), "stays_because": staying.get(backup[0].id)} for backup in known],
-        lambda: (
-            (_backups_table(known, failed_points(results), place) if known else nothing)
-            + (f"\n\n{spans_table(spans)}" if spans else "")
-        ),
-    )
-    for point in (point for point in points if point.id in staying):
-        release = suggest(OWN, "backstay hold remove {} {} --reason TEXT", place, point.id)
-        call.reporting.note(f"{staying[point.id]}; if nobody needs it, run `{release}`")
-    say_other_clusters(catalogue, cluster, call.reporting)
-    if known and call.access.is_given and all(facts is None for _, facts, _, _ in known):
-        call.reporting.warn("none of the given keys can decrypt these backups: check the passphrase or the identity")
-    if told:
-        call.reporting.warn(
-            advice(
-                "{}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
-                "undelete REPO --all --reason TEXT`",
-                told,
-            )
-        )
-    for problem in catalogue.damage:
+    show_of_first(call, copies, rows, lambda: _as_text(backups, listings, len(copies.names) > 1) or nothing)
+    if backups and not call.location and call.output is Format.TABLE and not _is_terminal(call):
+        call.reporting.note(_summary(backups, listings))
+    _tell_problems(call, backups, listings, first)
+    for problem in listings[first].damage:
         raise problem
-    return ExitStatus.TAMPERED if opened.unchecked else ExitStatus.OK
+    return ExitStatus.TAMPERED if listings[first].is_unchecked else ExitStatus.OK
 
 
-def _backups_table(known: Sequence[_Known], failed: Collection[str], place: str) -> str:
-    seconds = need_seconds(manifest.time for manifest, *_ in known)
-    rows = [
-        (
-            manifest.id,
-            time_cell(manifest.time, seconds=seconds),
-            manifest.cluster,
-            facts.revision if facts is not None else SEALED,
-            facts.keys if facts is not None else SEALED,
-            size_text(manifest.stored_bytes),
-            verified_cell(verified, has_failed=manifest.id in failed),
-            ",".join(all_tags(manifest, facts, tags)),
-        )
-        for manifest, facts, verified, tags in known
+def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, place: Place) -> _Listing:
+    shows_size = not call.location or (call.output is Format.TABLE and _is_terminal(call))
+    listing = _Listing(copies=place.copies(), size=place.size() if shows_size else None)
+    if not isinstance(place, RepositoryPlace):
+        return listing
+    repository, catalogue = place.repository, place.catalogue
+    if place.name == copies.names[0]:  # the other places would say the same
+        points = _points(place, cluster, state)
+        warn_of_breaks(repository, copies.access_to(place.name), cluster, call.reporting)
+        say_shared_names(repository, points, call.reporting)
+        say_other_clusters(catalogue, cluster, call.reporting)
+        if call.output is Format.TABLE:
+            listing = replace(listing, spans=spans_of(repository, points, call.reporting))
+    return replace(
+        listing,
+        staying=left_behind(repository, catalogue),
+        odd_marks=notice(repository, catalogue, place.state.own_marks(), confirmed_marks(place.state.host_directory)),
+        damage=catalogue.damage,
+        is_unchecked=bool(repository.unchecked),
+    )
+
+
+def _points(place: RepositoryPlace, cluster: str, state: State) -> list[Manifest]:
+    points = place.catalogue.points if state is State.KEPT else read_marked_points(place.repository, place.catalogue)
+    return [point for point in points if cluster in ("", point.cluster)]
+
+
+def _is_terminal(call: RepositoryCall) -> bool:
+    with fitted(sys.stdout, call.environment):
+        return is_screen()
+
+
+def _tell_problems(
+    call: RepositoryCall, backups: Sequence[Backup], listings: Mapping[str, _Listing], first: str
+) -> None:
+    for backup in backups:
+        reasons = (listings[copy.place].staying.get(copy.id) for copy in backup.copies)
+        if why := next(filter(None, reasons), ""):
+            named = arguments(filter(None, (call.name, backup.first.id)))
+            call.reporting.note(
+                advice("{}; if nobody needs it, run `backstay hold remove {} --reason TEXT`", why, named)
+            )
+    encrypted = [copy for backup in backups for copy in backup.copies if copy.manifest is not None]
+    if encrypted and call.access.is_given and all(copy.facts is None for copy in encrypted):
+        call.reporting.warn("none of the given keys can decrypt these backups: check the passphrase or the identity")
+    for name, listing in listings.items():
+        if listing.odd_marks:
+            call.reporting.warn(
+                advice(
+                    "{}; to see these backups, run `backstay list {} --expired`; to keep them, run `backstay retention "
+                    "undelete {} --all --reason TEXT`",
+                    listing.odd_marks,
+                    name,
+                    name,
+                )
+            )
+        for problem in listing.damage[:1] if name != first else ():
+            call.reporting.warn(f"{name} may have more backups: {problem}", code=problem.kind.code)
+
+
+def _as_data(backups: Sequence[Backup], listings: Mapping[str, _Listing], first: str) -> list[Plain]:
+    """Only the backups of the `first` place, because scripts take each id for one of that place."""
+    return [
+        {
+            **copy_plain(backup.first),
+            "stays_because": listings[first].staying.get(backup.first.id),
+            "copies": [
+                {"name": copy.place, "id": copy.id, "total_bytes": listings[copy.place].size} for copy in backup.copies
+            ],
+        }
+        for backup in backups
+        if backup.first.place == first
     ]
-    if not is_screen():
-        return columns(_HEADER, rows)
-    cluster, *others = dict.fromkeys(manifest.cluster for manifest, *_ in known)
-    aligns = [Align.RIGHT if heading in ("REVISION", "KEYS", "SIZE") else Align.LEFT for heading in _HEADER]
-    optional = (*(() if others else ("CLUSTER",)), "REVISION", "SIZE", "KEYS", "TAGS")
+
+
+def _as_text(backups: Sequence[Backup], listings: Mapping[str, _Listing], with_copies: bool) -> str:
+    if not backups:
+        return ""
+    seconds = need_seconds(backup.first.time for backup in backups)
+    rows = [_row(backup, seconds=seconds, with_copies=with_copies) for backup in backups]
+    header = list(rows[0])
+    cells = [list(row.values()) for row in rows]
+    if is_screen():
+        aligns = [Align.RIGHT if heading in ("REVISION", "KEYS", "SIZE") else Align.LEFT for heading in header]
+        has_one_cluster = len({backup.first.cluster for backup in backups}) == 1
+        optional = (*(("CLUSTER",) if has_one_cluster else ()), "REVISION", "SIZE", "KEYS")
+        table = columns(header, cells, aligns=aligns, optional=optional)
+        table += "\n" + paragraph(printable(_summary(backups, listings) + _legend(backups)))
+    else:
+        table = columns(header, cells)
+    return "\n\n".join([table, *(spans_table(listing.spans) for listing in listings.values() if listing.spans)])
+
+
+def _row(backup: Backup, *, seconds: bool, with_copies: bool) -> dict[str | Cell, object]:
+    first = backup.first
+    row: dict[str | Cell, object] = {
+        "ID": first.id,
+        "TIME": time_cell(first.time, seconds=seconds),
+        "CLUSTER": first.cluster,
+        "REVISION": next((copy.revision for copy in backup.copies if copy.revision is not None), SEALED),
+        "KEYS": next((copy.facts.keys for copy in backup.copies if copy.facts is not None), SEALED),
+        "SIZE": size_text(first.size),
+        Cell("VERIFIED", "CHECKED"): _checked(backup),
+    }
+    if with_copies:
+        row["COPIES"] = Cell(",".join(backup.places), ", ".join(backup.places))
+    return row | {"TAGS": ",".join(backup.tags)}
+
+
+def _checked(backup: Backup) -> Cell:
+    """The best check of any copy, unless a copy has failed one."""
+    failed = [copy.place for copy in backup.copies if copy.has_failed]
+    results = filter(None, (copy.verified for copy in backup.copies))
+    cell = verified_cell(max(results, key=lambda result: rank(result[1].level), default=None), has_failed=bool(failed))
+    if backup.first.manifest is None and not failed:
+        return Cell("saved", "when saved")  # a plain file has no record of later checks
+    return cell._replace(short=f"FAILED in {', '.join(failed)}") if 0 < len(failed) < len(backup.copies) else cell
+
+
+def _summary(backups: Sequence[Backup], listings: Mapping[str, _Listing]) -> str:
+    cluster, *others = dict.fromkeys(backup.first.cluster for backup in backups)
     whose = counted(len(others) + 1, "cluster") if others else cluster
-    summary = f"{counted(len(known), 'backup')} of {whose} in {place}; {ZONE_NOTE}"
-    if any(facts is None for _, facts, _, _ in known):
-        summary += '; "-" needs --identity'
-    return f"{columns(_HEADER, rows, aligns=aligns, optional=optional)}\n{paragraph(printable(summary))}"
+    (name, size), *more = ((name, size_text(listing.size or 0)) for name, listing in listings.items())
+    room = ", ".join([f"{name} takes {size}", *map(" ".join, more)])
+    return f"{counted(len(backups), 'backup')} of {whose}; {room}"
+
+
+def _legend(backups: Sequence[Backup]) -> str:
+    is_sealed = any(backup.first.manifest is not None and backup.first.facts is None for backup in backups)
+    return f"; {ZONE_NOTE}" + ('; "-" needs --identity' if is_sealed else "")
 
 
 # --- the archive ---
 #
 # Shows the times that the archive covers, and the gaps between them, for `backstay list`.
+
+
+def _show_archive(call: RepositoryCall, copies: AllCopies, cluster: str, state: State) -> None:
+    def read_spans(place: Place) -> Sequence[ArchivedSpan]:
+        if not isinstance(place, RepositoryPlace):
+            raise errors.USAGE.error(f"`{place.name}` has plain files, but --archive needs a repository")
+        warn_of_breaks(place.repository, copies.access_to(place.name), cluster, call.reporting)
+        return spans_of(place.repository, _points(place, cluster, state), call.reporting, needs_key=True)
+
+    found = copies.work_in(copies.names[0], read_spans, accepts_remains=True)
+    call.show(spans_plain(found), lambda: spans_table(found))
 
 
 def spans_of(

@@ -12,6 +12,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import click
@@ -28,7 +29,6 @@ from backstay.cli.grammar import (
 )
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import CommandBody
-from backstay.errors.suggest import advice
 from backstay.resolve.default_repository import (
     configured_repositories,
     is_backup_name,
@@ -36,7 +36,7 @@ from backstay.resolve.default_repository import (
     repository_of,
 )
 from backstay.resolve.repositories import Access
-from backstay.resolve.repository_names import Named
+from backstay.resolve.repository_names import Named, configuration_file
 
 IMPLIED_SOURCE = "backstay.implied_source"
 """The key in `click.Context.meta` for the name of the repository that stands for a SOURCE or REPO which was left out."""
@@ -64,21 +64,27 @@ class RepositoryArgument(CompletedArgument):
         return [name, *words]
 
 
-class DestinationArgument(CompletedArgument):
-    """REPO of a command that writes. It can be left out only if there is no choice."""
+class CopiesArgument(CompletedArgument):
+    """REPO of a command that otherwise works on all copies. It is then empty, and it may also name plain files.
+
+    `most_following` arguments can come after it; None for any number.
+    """
+
+    def __init__(self, *args: Any, most_following: int | None = 0, **attributes: Any) -> None:
+        super().__init__(*args, **attributes)
+        self._most_following = most_following
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
-        if arguments_of(words):
+        arguments = arguments_of(words)
+        if arguments[:1] == [""]:  # or a script with an unset variable would change all copies
+            raise click.UsageError("The first argument is empty. Is a variable not set?", ctx)
+        if self._most_following is not None and len(arguments) > self._most_following:
             return words
-        names = [named.entry.name for named in _repositories(ctx, words)]
-        if len(names) > 1:
-            raise errors.USAGE.error(
-                "you must specify the repository, because backstay.toml has several",
-                next_step=advice(
-                    "add one of these names: {}. `backstay run --now` backs up to all of them", ", ".join(names)
-                ),
-            )
-        return [*names, *words]
+        if arguments and ("/" in arguments[0] or os.path.isdir(arguments[0])):
+            return words
+        names = _configured_names(ctx, words)
+        is_left_out = names and not names.intersection(arguments[:1])
+        return ["", *words] if is_left_out else words
 
 
 class SourceArgument(CompletedArgument):
@@ -119,6 +125,13 @@ def implied_repository() -> str:
     return str(click.get_current_context().meta.get(IMPLIED_SOURCE, ""))
 
 
+def copies_argument(*, most_following: int | None = 0, **attributes: Any) -> Callable[[CommandBody], CommandBody]:
+    """Add the argument REPO to a `repository_command` that uses `RepositoryCall.all_copies`."""
+    return click.argument(
+        "repository", cls=CopiesArgument, metavar="[REPO]", most_following=most_following, **attributes
+    )
+
+
 def source_argument(*, before_type: bool = False, before_command: bool = False) -> Callable[[CommandBody], CommandBody]:
     """Add the argument SOURCE; the function gets `source`."""
     return click.argument(
@@ -148,6 +161,17 @@ def is_type(word: str) -> bool:
 def _access(ctx: click.Context, words: list[Word]) -> Access:
     environment = (ctx.find_object(Invocation) or Invocation()).environment
     return Access.from_arguments((), environment, config=value_of("--config", words) or "")
+
+
+def _configured_names(ctx: click.Context, words: list[Word]) -> set[str]:
+    from backstay.config.parser import load
+
+    access = _access(ctx, words)
+    try:
+        file = configuration_file(access.config, access.environment, Path())
+    except errors.ConfigurationNotFound:
+        return set()
+    return set() if file is None else set(load(file).repositories)
 
 
 def _repositories(ctx: click.Context, words: list[Word]) -> list[Named]:

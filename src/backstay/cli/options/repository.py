@@ -27,7 +27,7 @@ from backstay.cli import invocation
 from backstay.cli.command_groups import Command, command_of
 from backstay.cli.context import Call, with_call
 from backstay.cli.grammar import Option, SwitchOption
-from backstay.cli.options.backup_arguments import RepositoryArgument
+from backstay.cli.options.backup_arguments import CopiesArgument, RepositoryArgument
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import Format
 from backstay.cli.output.reporter import Reporting
@@ -38,6 +38,7 @@ from backstay.resolve.repository_names import look_up
 if TYPE_CHECKING:
     from backstay.backups.create.host_state import WriterState
     from backstay.repository.repository import Repository
+    from backstay.resolve.all_copies import AllCopies
 
 KEYS = "Keys and state"
 NETWORK = "Network"
@@ -76,6 +77,12 @@ class RepositoryCall(Call):
             read_only=not (self.is_change or writes),
             accepts_remains=accepts_remains,
         )
+
+    def all_copies(self, cluster: str = "") -> AllCopies:
+        """All places of backstay.toml, unless the user has named one. They are read-only as in `opened`."""
+        from backstay.resolve.all_copies import AllCopies
+
+        return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 
     def warn_of_wrong_keys(self, repository: Repository) -> None:
         """For a command that goes on without a key: say so if no given one belongs to `repository`."""
@@ -177,17 +184,23 @@ def given_access(
         environment,
         state_directory=state_dir or "",
         config=config,
-        named=look_up(repository or "", config, environment, Path()),
+        named=look_up(repository or "", config, environment, Path(), accepts_plain=_works_on_copies()),
         limit_upload=limit_upload,
         limit_download=limit_download,
     )
     if not passphrase or access.passphrase:
         return access
-    _require_use_of_passphrase(named.entry.location if (named := access.named) is not None else repository or "")
+    if repository or not _works_on_copies():
+        _require_use_of_passphrase(named.entry.location if (named := access.named) is not None else repository or "")
     if not sys.stdin.isatty():
         raise errors.USAGE.error("no terminal is available to ask for the passphrase", where="--passphrase",
                                  next_step="put the passphrase in the variable BACKSTAY_PASSPHRASE")  # fmt: skip
     return replace(access, passphrase=click.prompt("Passphrase", hide_input=True, err=True))
+
+
+def _works_on_copies() -> bool:
+    ctx = click.get_current_context(silent=True)
+    return ctx is not None and any(isinstance(parameter, CopiesArgument) for parameter in ctx.command.params)
 
 
 def _require_use_of_passphrase(location: str) -> None:

@@ -102,7 +102,7 @@ def level_text(level: str) -> str:
 def verified_cell(verified: Verified, *, has_failed: bool, with_day: bool = False) -> Cell:
     """The best verification of a backup. A terminal shows a later failure instead, because `drill passed` would hide it."""
     if verified is None:
-        return Cell("never", "FAILED" if has_failed else "never")
+        return Cell("never", "FAILED" if has_failed else "not yet")
     fact, point = verified
     words = level_text(point.level) + (f" on {day(fact.time)}" if with_day else "")
     return Cell(f"{point.level} {fact.time:%Y-%m-%d}", "FAILED" if has_failed else words)

@@ -14,6 +14,8 @@ from backstay.policy.retention.periods import Period
 from backstay.runtime.quick_dataclass import dataclass
 
 DAY = timedelta(days=1)
+GRACE = DAY
+"""How long a marked backup can be brought back."""
 EXTRA_KEPT = 7 * DAY
 """How long an extra backup stays, whatever the policy is."""
 CALENDAR = {"hourly": "h", "daily": "d", "weekly": "w", "monthly": "mo", "yearly": "y"}

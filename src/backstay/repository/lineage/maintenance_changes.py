@@ -21,6 +21,8 @@ from backstay.repository.document_fields import Fields
 from backstay.runtime.quick_dataclass import dataclass
 
 LONGEST_REASON = 500
+BY_HAND = "0" * 64
+"""The `plan` of an `Expiry` with which a person deletes backups."""
 
 
 @dataclass(frozen=True, slots=True)

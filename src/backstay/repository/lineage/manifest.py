@@ -188,6 +188,12 @@ class Manifest:
         """All runs and slots that the point needs."""
         return (*self.runs, *self.slots)
 
+    def is_after(self, other: Manifest) -> bool:
+        """Whether this backup was made after `other`. Within a lineage the sequence decides, because a clock may be set back."""
+        lineage, sequence = self.original
+        other_lineage, other_sequence = other.original
+        return sequence > other_sequence if lineage == other_lineage else self.time > other.time
+
     def of_kind(self, *kinds: ObjectClass) -> tuple[RunReference, ...]:
         """The runs of the classes `kinds`, in the order of the manifest."""
         return tuple(run for run in self.runs if run.kind in kinds)

@@ -11,7 +11,7 @@ is random, so nobody can block a release by taking its name.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -89,6 +89,11 @@ class Hold:
         if self.release is not None and now - max(self.release.time, self.release.stored) >= grace:
             return False
         return self.until is None or now < self.until
+
+
+def held_backups(holds: Iterable[Hold], now: datetime) -> set[str]:
+    """The ids of the backups with an active hold."""
+    return {backup for hold in holds if hold.is_active(now) for backup in hold.points}
 
 
 def put_hold(

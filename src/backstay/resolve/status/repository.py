@@ -9,6 +9,7 @@ from backstay import errors
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.repository_state import copy_state_of, recent_entries, with_comparisons
 from backstay.backups.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.policy_check import notice, read_marked_points
 from backstay.history.repository_holds import hold_findings
 from backstay.policy.key_loss import MAX_KEY_LOSS
@@ -46,7 +47,8 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
     with opened_repository(location, access, reporter, reads_only_new=True) as repository:
         catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
         own_marks = state_of(access, repository).own_marks()
-        told, going = notice(repository, catalogue, own_marks), read_marked_points(repository, catalogue)
+        told = notice(repository, catalogue, own_marks, confirmed_marks(access.state_directory))
+        going = read_marked_points(repository, catalogue)
         shared = name_conflicts(repository, catalogue.points)
         names = sorted({point.cluster for point in (*catalogue.points, *going) if cluster in ("", point.cluster)})
         points = {name: [point for point in catalogue.points if point.cluster == name] for name in names}

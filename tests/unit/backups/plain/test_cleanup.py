@@ -154,7 +154,7 @@ def test_a_fresh_backup_of_another_cluster_is_ignored() -> None:
         keep = timedelta(days=30)
         place = CopyStorage("disk", "", False, True)
         with PlainCopy(
-            "files", place, keep, Sealing, keep, opened, LocalDisk(), BackupSettings(cluster)
+            "files", place, Retention(keep), Sealing, keep, opened, LocalDisk(), BackupSettings(cluster)
         ).open() as there:
             return there.newest(NOW), there.state(NOW).point
 
@@ -175,7 +175,7 @@ def test_a_backup_that_arrives_or_goes_meanwhile_is_not_called_bad() -> None:
     copy = PlainCopy(
         "files",
         CopyStorage("disk", "", False, True),
-        keep,
+        Retention(keep),
         lambda: Sealing(compress=True),
         timedelta(days=1),
         opened,

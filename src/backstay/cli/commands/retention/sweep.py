@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.merge_proof import MERGE_WRONG, MergeProofs
 from backstay.backups.retention.sweep import ClusterPolicy, SweepPlan, SweepResult, plan_sweep, sweep
 from backstay.cli.commands.retention.policy import parse_period
@@ -59,8 +60,8 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     by a remaining backup or a running restore.
 
     Somebody may have marked backups with a stolen key. So if REPO is in backstay.toml, the command deletes a
-    marked backup only if the rules in that file do not keep it. If REPO is not in that file, the command refuses (exit status 9) to
-    delete more than a fifth of all backups at once.
+    marked backup only if the rules in that file do not keep it, or if you have run `backstay delete` on this host. If REPO is
+    not in that file, the command refuses (exit status 9) to delete more than a fifth of all backups at once.
 
     --identity is needed only to verify files that another host has merged. The exit status is 3 if the storage refuses to
     delete, 11 while another host has locked the repository, and 6 when a merged file differs from the files that it replaces.
@@ -74,16 +75,22 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
                 for own in configured_policies(with_entry_of(call.location, call.access))
             ]
             state = call.state(opened)
+            confirmed = confirmed_marks(state.host_directory, is_maintainer=True)
             if call.dry_run:
                 plan = plan_sweep(
-                    opened, now=clock.now(), grace=length, policies=policies, proven=state.proven_merges()
+                    opened,
+                    now=clock.now(),
+                    grace=length,
+                    policies=policies,
+                    proven=state.proven_merges(),
+                    confirmed=confirmed,
                 )
                 call.show(_plan_plain(plan), lambda: _plan_text(plan))
                 return report_merges(plan.merges, call.reporting)
             key = None if only_declared else state.maintaining_key()
             swept = sweep(
                 opened, key, clock=clock, grace=length, progress=progress, policies=policies,
-                proven=state.proven_merges(), allow_many=allow_many,
+                proven=state.proven_merges(), confirmed=confirmed, allow_many=allow_many,
             )  # fmt: skip
             state.remember_merges(swept.merges.rows)
     finally:

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import datetime
+
 import click
 
 from backstay import errors
-from backstay.backups.retention.mark import recallable, undelete
-from backstay.backups.retention.policy_check import stored_runs
+from backstay.backups.all_copies.backups import Backup, named_backups, only_copies
+from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, repository_command
-from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.cli.output.copies import warn_of_failures
+from backstay.cli.output.line_wrap import paragraph
+from backstay.errors.suggest import OWN, Command, arguments, suggest
 from backstay.repository.lineage.maintenance_changes import LONGEST_REASON
-from backstay.text.plural import counted
+from backstay.resolve.all_copies import AllCopies
+from backstay.text.plural import counted, enumerated
 
 
 @repository_command(
     examples="""
-    backstay retention undelete /mnt/backups 5d1c9f3a77e2b014-42 --reason "the incident is still open"
+    backstay retention undelete 5d1c9f3a77e2b014-42
     backstay retention undelete /mnt/backups --all --reason "wrong policy"
     """,
     changes=True,
@@ -28,36 +34,57 @@ from backstay.text.plural import counted
 )
 @click.option(
     "--reason",
-    required=True,
+    default="a person has brought it back",
     metavar="TEXT",
     help="Why the backups must stay; everybody who can read the storage can read this text.",
 )
+@copies_argument(most_following=None)
 @click.argument("points", metavar="[BACKUP]...", nargs=-1)
-def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everything: bool, reason: str) -> None:
-    """Cancel the deletion of backups. Each BACKUP is an id from `backstay list --expired`.
+def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everything: bool, reason: str) -> int:
+    """Cancel the deletion of backups in every copy, or only in REPO. Each BACKUP is an id from `backstay list --expired`.
 
     This works until `retention sweep` has deleted the backup. The next `retention apply` may mark the backup for deletion again;
     `backstay hold add` prevents that. You can also give the id of a kept backup that is about to lose its old revisions.
+    The exit status is 3 if a copy could not be changed.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
     if bool(points) == everything:
         raise errors.USAGE.error("give either the ids of the backups to keep, or --all")
-    with call.opened() as opened:
-        catalogue = read_catalogue(opened).require_sound()
-        marked = {manifest.id: manifest for manifest in recallable(catalogue, stored_runs(opened))}
-        for point_id in points:
-            if point_id not in marked:
-                raise errors.POINT_NOT_EXPIRED.error(
-                    f"the backup {point_id} is not marked for deletion", where=call.location
-                )
-        chosen = list(marked.values()) if everything else [marked[point] for point in dict.fromkeys(points)]
-        if not call.dry_run and chosen:
-            key = call.state(opened).maintaining_key()
-            undelete(opened, catalogue, chosen, reason, key, now=call.now())
+    copies = call.all_copies()
+    chosen = _choose(copies, points, call.now())
+    places = list(dict.fromkeys(name for backup in chosen for name in backup.places))
+    if not call.dry_run:
+        places = list(copies.run_on(chosen, lambda place, own: place.unmark(own, reason)))
     word = "Would bring back" if call.dry_run else "Brought back"
-    names = [manifest.id for manifest in chosen]
+    names = [backup.first.id for backup in chosen]
+    where = f" in {enumerated(places)}" if places and not call.location else ""
     call.show(
-        {"points": names, "changed": not call.dry_run and bool(chosen)},
-        lambda: f"{word} {counted(len(names), 'backup')}" + (f": {', '.join(names)}" if names else ""),
+        {"points": names, "repositories": places, "changed": not call.dry_run and bool(chosen)},
+        lambda: paragraph(
+            f"{word} {counted(len(names), 'backup')}{where}" + (f": {', '.join(names)}" if names else "")
+        ),
     )
+    again = suggest(OWN, "backstay retention undelete {}", Command("--all") if everything else arguments(names))
+    return warn_of_failures(copies, call.reporting, "may still delete its copy", again=again)
+
+
+def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
+    """The marked copies of the backups that `words` name, or of all backups. Raises `POINT_NOT_EXPIRED`."""
+    backups = copies.backups
+    recallable = copies.run(lambda place: place.recallable())
+
+    def marked(among: Sequence[Backup]) -> list[Backup]:
+        return only_copies(among, lambda copy: copy.id in recallable.get(copy.place, ()))
+
+    if not words:
+        return marked(backups)
+    chosen: dict[str, Backup] = {}
+    for word in words:
+        found = marked(named_backups(backups, word, now))
+        if not found:
+            where = ", ".join(map(copies.location_of, recallable))
+            unmarked = errors.POINT_NOT_EXPIRED.error(f"the backup {word} is not marked for deletion", where=where)
+            raise next(iter(copies.failures.values()), unmarked)
+        chosen |= {backup.first.id: backup for backup in found}
+    return list(chosen.values())

@@ -1,0 +1,140 @@
+"""The plan for deleting backups by hand in one place: what stops it, and where their records remain (decision 0100)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum
+from typing import NamedTuple
+
+from backstay.backups.all_copies.backups import BackupCopy, State
+from backstay.backups.all_copies.place import Place
+from backstay.policy.retention.last_readable import last_readable
+from backstay.repository.retention.holds import Hold, held_backups
+from backstay.telemetry import Progress
+
+
+class Protection(Enum):
+    """Why a backup cannot be deleted."""
+
+    HOLD = "hold"
+    LOSS = "loss"
+    LOCK = "lock"
+    LAST_GOOD = "last-good"
+
+
+class Obstacle(NamedTuple):
+    """What protects a copy. `until` is the end of a lock."""
+
+    protection: Protection
+    copy: BackupCopy
+    hold: Hold | None = None
+    until: datetime | None = None
+
+
+class Holder(Enum):
+    """What may still have the records of a deleted backup."""
+
+    SHARED_FILES = "shared-files"
+    """Later backups need its data files, so all its records stay in the storage."""
+    LATER_BACKUPS = "later-backups"
+    EARLIER_BACKUPS = "earlier-backups"
+    ARCHIVE = "archive"
+
+
+class Remainder(NamedTuple):
+    """Records that stay in a place, with the ids of their `backups`. `until` is a forecast; None if no end is known."""
+
+    holder: Holder
+    backups: tuple[str, ...]
+    until: datetime | None
+    is_held: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeletionPlan:
+    """The deletion of `copies`, which are of one cluster and in one place. With `obstacles`, nothing else is filled in."""
+
+    copies: Sequence[BackupCopy]
+    obstacles: Sequence[Obstacle] = ()
+    remainders: Sequence[Remainder] = ()
+    other_hosts: Sequence[str] = ()
+    is_swept_by_runs: bool = False
+
+
+def plan_deletion(place: Place, copies: Sequence[BackupCopy], now: datetime, progress: Progress) -> DeletionPlan:
+    """Changes nothing. Raises the errors of the storage, and `SIGNING_KEY_INVALID`."""
+    place.require_may_delete()
+    cluster = copies[0].cluster
+    ids = {copy.id for copy in copies}
+    kept = [copy for copy in place.copies() if copy.cluster == cluster and copy.state is State.KEPT]
+    staying = [copy for copy in kept if copy.id not in ids]
+    obstacles = list(_holds_and_locks(place, copies, now))
+    if not obstacles and (last_good := _last_good(place, copies, kept, progress)):
+        obstacles.append(Obstacle(Protection.LAST_GOOD, last_good))
+    if obstacles:
+        return DeletionPlan(copies=copies, obstacles=obstacles)
+    remainders = list(_remainders(place, copies, staying, now))
+    return DeletionPlan(
+        copies=copies,
+        remainders=remainders,
+        other_hosts=place.other_hosts(cluster),
+        is_swept_by_runs=place.is_swept_by_runs(cluster),
+    )
+
+
+def _holds_and_locks(place: Place, copies: Sequence[BackupCopy], now: datetime) -> Iterator[Obstacle]:
+    holds = [hold for hold in place.holds() if hold.is_active(now)]
+    before_losses = place.before_losses(copies[0].cluster)
+    for copy in copies:
+        for hold in (hold for hold in holds if copy.id in hold.points):
+            yield Obstacle(Protection.HOLD if hold.break_kind is None else Protection.LOSS, copy, hold)
+        if copy.id in before_losses:
+            yield Obstacle(Protection.LOSS, copy)
+        until = place.locked_until(copy)
+        if until is not None and until > now:
+            yield Obstacle(Protection.LOCK, copy, until=until)
+
+
+def _last_good(
+    place: Place, copies: Sequence[BackupCopy], kept: Sequence[BackupCopy], progress: Progress
+) -> BackupCopy | None:
+    """The one of `copies` that no later backup replaces. That backup is read now, because it may be the only one left."""
+    needed = last_readable({copy.id: copy.assessment for copy in kept if not copy.is_extra})
+    for copy in copies:
+        if copy.id in needed:
+            return copy
+    newest = next((copy for copy in copies if not any(is_later(other, copy) for other in copies)), copies[-1])
+    ids = {copy.id for copy in copies}
+    successors = [copy for copy in kept if copy.is_good and copy.id not in ids and is_later(copy, newest)]
+    return None if any(place.is_intact(copy, progress) for copy in reversed(successors)) else newest
+
+
+def is_later(copy: BackupCopy, other: BackupCopy) -> bool:
+    """Whether `copy` was made after `other`, in the same place."""
+    if copy.manifest is None or other.manifest is None:
+        return copy.time > other.time
+    return copy.manifest.is_after(other.manifest)
+
+
+def _remainders(
+    place: Place, copies: Sequence[BackupCopy], staying: Sequence[BackupCopy], now: datetime
+) -> Iterator[Remainder]:
+    """No key is needed for this, so it cannot tell which backup has a certain value. It names all that may have one."""
+    cluster = copies[0].cluster
+    deleted = {copy.id for copy in copies}
+    sharing = {name for copy in copies for name in place.built_on(copy)}
+    later = {other.id for other in staying if any(is_later(other, copy) for copy in copies)}
+    holders = {
+        Holder.SHARED_FILES: tuple(copy.id for copy in staying if copy.id in sharing),
+        Holder.LATER_BACKUPS: tuple(copy.id for copy in staying if copy.id in later),
+        Holder.EARLIER_BACKUPS: tuple(copy.id for copy in staying if copy.id not in later),
+    }
+    held = held_backups(place.holds(), now)
+    for holder, ids in holders.items():
+        if ids:
+            yield Remainder(holder, ids, place.expected_end(ids, cluster, deleted), is_held=not held.isdisjoint(ids))
+    if archive := place.archived_changes(cluster):
+        end = place.expected_end(archive.after, cluster, deleted)
+        yield Remainder(Holder.ARCHIVE, (), None if end is None else max(end, archive.at_least_until))

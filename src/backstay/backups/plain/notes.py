@@ -1,0 +1,130 @@
+"""The tags, holds and marks that a person gives to a plain backup: small files beside it (docs/formats/history.md).
+
+    NAME.tag-before-upgrade.txt
+    NAME.hold-5d1c9f3a77e2b014.json     time, reason, until
+    NAME.delete.txt                     a line that differs for each mark
+
+Earlier releases ignore files with these endings. They would report `NAME.hold` as a loss of data, so that name is only for breaks.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.plain.file_names import PREFIX, parse_name
+from backstay.backups.plain.metadata_file import LONGEST_BYTES
+from backstay.backups.retention.confirmed_marks import confirmation
+from backstay.blobs.interface import Blob, BlobStore, read_all
+from backstay.repository.retention.holds import Hold
+
+_TAG = re.compile(r"(?P<backup>.+?)\.tag-(?P<word>.+)\.txt")
+_HOLD = re.compile(r"(?P<backup>.+)\.hold-(?P<word>[0-9a-f]{16})\.json")
+_MARK = re.compile(r"(?P<backup>.+)\.(?P<word>delete)\.txt")
+
+
+class Mark(NamedTuple):
+    """A mark for deletion: when it was stored, and the name under which a host confirms it."""
+
+    time: datetime
+    confirmation: str
+
+
+class _Note(NamedTuple):
+    backup: str
+    word: str
+    blob: Blob
+
+
+class Notes:
+    """The notes in one place, as they were when this object was made. All methods raise the errors of the storage."""
+
+    def __init__(self, store: BlobStore) -> None:
+        self._store = store
+        self._blobs = store.list(PREFIX)
+
+    def tags(self) -> dict[str, list[str]]:
+        """The tags of each backup, by its name."""
+        found: dict[str, list[str]] = {}
+        for note in self._notes(_TAG):
+            found.setdefault(note.backup, []).append(note.word)
+        return found
+
+    def add_tag(self, backup: str, tag: str) -> None:
+        """Give `backup` a tag, unless it has it."""
+        with suppress(errors.BlobExists):
+            self._store.put(f"{backup}.tag-{tag}.txt", f"{tag}\n".encode())
+
+    def holds(self) -> list[Hold]:
+        """The holds. One that cannot be read has no end."""
+        found = []
+        for note in self._notes(_HOLD):
+            hold = Hold(note.word, note.blob.modified, "", None, (note.backup,))
+            with suppress(KeyError, TypeError, ValueError):
+                fields = json.loads(self._read(note))
+                until = None if fields["until"] is None else _time(fields["until"])
+                hold = Hold(note.word, _time(fields["time"]), str(fields["reason"]), until, (note.backup,))
+            found.append(hold)
+        return found
+
+    def add_hold(self, hold: Hold) -> None:
+        """Store the hold of one backup."""
+        until = None if hold.until is None else hold.until.isoformat()
+        fields = {"time": hold.time.isoformat(), "reason": hold.reason, "until": until}
+        self._store.put(_hold_name(hold), json.dumps(fields).encode() + b"\n")
+
+    def remove_hold(self, hold: Hold) -> None:
+        """End a hold."""
+        self._store.delete(_hold_name(hold))
+
+    def marks(self) -> dict[str, Mark]:
+        """The mark of each marked backup, by its name."""
+        return {
+            note.backup: Mark(note.blob.modified, confirmation(note.backup, self._read(note).hex()))
+            for note in self._notes(_MARK)
+        }
+
+    def add_mark(self, backup: str, nonce: str) -> None:
+        """Mark `backup`, unless it is marked."""
+        with suppress(errors.BlobExists):
+            self._store.put(_mark_name(backup), f"`backstay delete` has marked this backup ({nonce})\n".encode())
+
+    def remove_mark(self, backup: str) -> None:
+        """Keep `backup` after all."""
+        self._store.delete(_mark_name(backup))
+
+    def remove_orphans(self, deleted: Collection[str]) -> None:
+        """Delete the notes of the backups that are gone, among them those that were just `deleted`."""
+        existing = {blob.name for blob in self._blobs}.difference(deleted)
+        for pattern in (_TAG, _HOLD, _MARK):
+            for note in self._notes(pattern):
+                if note.backup not in existing:
+                    self._store.delete(note.blob.name)
+
+    def _notes(self, pattern: re.Pattern[str]) -> Iterator[_Note]:
+        for blob in self._blobs:
+            found = pattern.fullmatch(blob.name)
+            if found and parse_name(found["backup"]):
+                yield _Note(found["backup"], found["word"], blob)
+
+    def _read(self, note: _Note) -> bytes:
+        with suppress(errors.BlobNotFound, errors.BlobTooLarge):
+            return read_all(self._store, note.blob.name, limit_bytes=LONGEST_BYTES)
+        return b""
+
+
+def _hold_name(hold: Hold) -> str:
+    return f"{hold.points[0]}.hold-{hold.id}.json"
+
+
+def _mark_name(backup: str) -> str:
+    return f"{backup}.delete.txt"
+
+
+def _time(text: str) -> datetime:
+    return datetime.fromisoformat(text).astimezone(UTC)

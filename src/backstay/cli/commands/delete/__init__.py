@@ -1,0 +1,1 @@
+"""`backstay delete`: the command, and what it prints."""

@@ -1,0 +1,101 @@
+"""`backstay delete`: delete single backups in every copy, after a day of grace."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+
+import click
+
+from backstay import errors
+from backstay.backups.all_copies.backups import Backup, State, in_state, named_backups
+from backstay.backups.all_copies.deletion import plan_deletion
+from backstay.cli.commands.delete.report import DeletionReport, refusal
+from backstay.cli.options.backup_arguments import copies_argument
+from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
+from backstay.cli.output.copies import warn_of_failures
+from backstay.cli.output.result import show_text
+from backstay.errors.suggest import advice
+from backstay.resolve.all_copies import AllCopies
+
+_MOST_NAMED = 5
+
+
+@repository_command(
+    examples="""
+    backstay delete 5d1c9f3a77e2b014-12
+    backstay delete before-upgrade --yes
+    backstay delete /mnt/backups 2026-11-25 2026-11-26 --dry-run
+    """,
+    changes=True,
+    asks=True,
+)
+@cluster_option
+@copies_argument(most_following=None)
+@click.argument("backups", metavar="BACKUP...", nargs=-1)
+def command(call: RepositoryCall, *, backups: tuple[str, ...], cluster: str) -> int:
+    """Delete backups in every copy, or only in REPO. BACKUP is an id from `backstay list`, or a tag or a time that fits one backup.
+
+    The backup leaves the list at once, and this host deletes its files after a day. Until then, `backstay retention undelete`
+    brings it back. The plan says where the same data remains, and until when. No identity (secret key) is needed.
+
+    The exit status is 9 if a hold or the storage's lock protects the backup, or if no good backup is newer. Then nothing changes.
+    It is 3 if a copy could not be reached.
+
+    To delete a key in a running etcd, use `backstay del`.
+    """
+    if not backups:
+        raise errors.USAGE.error(
+            "you must specify the backup",
+            next_step=advice("choose an id from `backstay list`; `backstay del KEY` deletes a key in etcd"),
+        )
+    copies = call.all_copies(cluster)
+    chosen = _choose(copies, backups, call.now())
+    with call.progress() as progress:
+        plans = copies.run_on(chosen, lambda place, own: plan_deletion(place, own, call.now(), progress))
+    if any(plan.obstacles for plan in plans.values()):
+        raise refusal(copies, plans, call.name)
+
+    report = DeletionReport(copies, chosen, plans, repository=call.name)
+    if call.dry_run:
+        call.show(report.as_data({}), report.plan_text)
+        return warn_of_failures(copies, call.reporting, "would not be changed")
+    if not call.yes:
+        show_text(report.plan_text, err=True)
+        call.confirm("Delete?")
+
+    marked = copies.run_on(chosen, lambda place, own: place.mark(own))
+    call.show(report.as_data(marked), lambda: report.result_text(marked, with_remainders=call.yes))
+    return warn_of_failures(copies, call.reporting, "may still have the backup", again=report.repetition)
+
+
+def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
+    """The backups that `words` name, oldest first. Raises `POINT_NOT_FOUND` unless each word names exactly one."""
+    ids = {_only_match(copies, word, now).first.id for word in words}
+    chosen = [backup for backup in copies.backups if any(map(backup.has_id, ids))]
+    if len({backup.first.cluster for backup in chosen}) > 1:
+        raise errors.USAGE.error(
+            "these backups belong to several clusters", next_step="run the command once for each cluster"
+        )
+    existing = in_state(chosen, State.KEPT, State.MARKED)
+    if not existing:
+        gone = errors.POINT_NOT_FOUND.error(
+            f"the backup {words[0]} is already deleted", next_step="nothing is left to do"
+        )
+        raise next(iter(copies.failures.values()), gone)
+    return existing
+
+
+def _only_match(copies: AllCopies, word: str, now: datetime) -> Backup:
+    found = named_backups(copies.backups, word, now)
+    if not found:
+        problem = copies.not_found(word)
+        problem.next_step = advice("{}; `backstay del KEY` deletes a key in etcd", problem.next_step)
+        raise problem
+    if len(found) > 1:
+        raise errors.POINT_NOT_FOUND.error(
+            f"`{word}` fits {len(found)} backups",
+            why="the newest are " + ", ".join(backup.first.id for backup in found[-_MOST_NAMED:]),
+            next_step="write the id of each backup that you mean",
+        )
+    return found[0]

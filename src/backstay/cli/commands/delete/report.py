@@ -1,0 +1,219 @@
+"""The plan, the result and the refusal of `backstay delete`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from backstay import errors
+from backstay.backups.all_copies.backups import Backup
+from backstay.backups.all_copies.deletion import DeletionPlan, Holder, Obstacle, Protection, Remainder
+from backstay.backups.create.settings import USUAL_CLUSTER
+from backstay.blobs import parse_location
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import wrapped_lines
+from backstay.cli.output.tables import bullets
+from backstay.cli.output.times import day, moment, time_plain
+from backstay.errors.suggest import OWN, Command, advice, arguments, in_a_row, on_host, options, suggest
+from backstay.resolve.all_copies import AllCopies
+from backstay.text.plural import counted, enumerated, plural
+
+_MOST_IDS = 5
+
+
+@dataclass(frozen=True, slots=True)
+class DeletionReport:
+    """The `plans` for deleting `backups`, by place. `repository` is the one that the user has typed, or empty.
+
+    `marked` has the places that were changed, each with the end of its grace.
+    """
+
+    copies: AllCopies
+    backups: Sequence[Backup]
+    plans: Mapping[str, DeletionPlan]
+    repository: str
+
+    @property
+    def repetition(self) -> Command:
+        """The same deletion, for a later time or another host."""
+        return suggest(OWN, "backstay delete {}", self._arguments)
+
+    def as_data(self, marked: Mapping[str, datetime]) -> dict[str, Plain]:
+        """For JSON and YAML; keys are stable."""
+        return {
+            "backups": [{"id": one.first.id, "time": time_plain(one.first.time)} for one in self.backups],
+            "copies": [
+                {
+                    "name": name,
+                    "ids": [copy.id for copy in plan.copies],
+                    "undo_until": time_plain(marked[name]) if name in marked else None,
+                    "remains": [_remainder_plain(remainder) for remainder in plan.remainders],
+                    "other_hosts": [*plan.other_hosts],
+                }
+                for name, plan in self.plans.items()
+            ],
+            "failed": [*self.copies.failures],
+            "changed": bool(marked),
+        }
+
+    def plan_text(self) -> str:
+        """What would be deleted, and what would remain."""
+        lines = [f"This deletes {self._subject} from {enumerated(self.plans)}. You can undo that for a day."]
+        lines += [f"{name} cannot be changed now." for name in self.copies.failures]
+        return "\n\n".join([wrapped_lines("\n".join(lines)), self._remainders_text()]) + "\n"
+
+    def result_text(self, marked: Mapping[str, datetime], *, with_remainders: bool) -> str:
+        """What was deleted, the way back, and what is left to do."""
+        lines = [
+            f"Deleted {self._subject} from {enumerated(marked)}.",
+            *self._sweep_lines(marked),
+            f"To undo it before that:  {suggest(OWN, 'backstay retention undelete {}', self._arguments)}",
+        ]
+        parts = (
+            wrapped_lines("\n".join(lines)),
+            self._remainders_text() if with_remainders else "",
+            wrapped_lines("\n".join(self._shared_files_lines())),
+            wrapped_lines("\n".join(self._other_hosts_lines())),
+        )
+        return "\n\n".join(filter(None, parts))
+
+    @property
+    def _arguments(self) -> Command:
+        return self._with_repository([backup.first.id for backup in self.backups])
+
+    def _with_repository(self, ids: Sequence[str]) -> Command:
+        return arguments([self.repository, *ids] if self.repository else ids)
+
+    @property
+    def _subject(self) -> str:
+        times = enumerated(moment(backup.first.time) for backup in self.backups)
+        return f"the {plural(len(self.backups), 'backup')} of {times}"
+
+    def _sweep_lines(self, marked: Mapping[str, datetime]) -> Iterator[str]:
+        after = moment(min(marked.values()))
+        by_hand = [name for name in marked if not self.plans[name].is_swept_by_runs]
+        if len(by_hand) < len(marked):
+            yield f"This host removes the files with a scheduled backup after {after}."
+        for name in by_hand:
+            sweep = suggest(OWN, "backstay retention sweep {}", name)
+            yield f"To remove the files in {name}, run `{sweep}` on this host after {after}."
+
+    def _remainders_text(self) -> str:
+        """Places with the same remainders share a sentence."""
+        places: dict[str, list[str]] = {}
+        for holder in Holder:
+            for name, plan in self.plans.items():
+                for remainder in (one for one in plan.remainders if one.holder is holder):
+                    places.setdefault(_remainder_text(remainder), []).append(name)
+        sentences = [
+            text if len(names) == len(self.plans) else f"In {enumerated(names)}: {text}"
+            for text, names in places.items()
+        ]
+        buckets = [name for name in self.plans if _is_bucket(self.copies.location_of(name))]
+        sentences += [f"If {name} keeps old versions of files, only its own rules delete those." for name in buckets]
+        if self.repository:
+            sentences.append("Copies in other places are not changed.")
+        return f"The same data can remain, so replace a secret that has leaked:\n{bullets(sentences)}"
+
+    def _shared_files_lines(self) -> Iterator[str]:
+        remainders = (one for plan in self.plans.values() for one in plan.remainders)
+        shared = [one for one in remainders if one.holder is Holder.SHARED_FILES]
+        sharing = {name for one in shared for name in one.backups}
+        ids = [backup.first.id for backup in self.copies.backups if any(map(backup.has_id, sharing))]
+        if 0 < len(ids) <= _MOST_IDS and not any(one.is_held for one in shared):
+            yield "To free the shared files too, make a new full backup, and delete those that build on them:"
+            yield f"  {_backup_command(self.copies, self.repository, self.backups[0].first.cluster)}"
+            yield f"  {suggest(OWN, 'backstay delete {}', self._with_repository(ids))}"
+
+    def _other_hosts_lines(self) -> Iterator[str]:
+        hosts = dict.fromkeys(host for plan in self.plans.values() for host in plan.other_hosts)
+        if hosts:
+            yield "Other hosts cannot tell you from a thief, and warn until the files are gone, unless you confirm it there:"
+        for host in hosts:
+            yield f"  {on_host(host, suggest(OWN, 'sudo backstay delete {} --yes', self._arguments))}"
+
+
+def _is_bucket(location: str) -> bool:
+    return parse_location(location).scheme not in ("file", "sftp")
+
+
+def _remainder_plain(remainder: Remainder) -> dict[str, Plain]:
+    until = None if remainder.until is None else time_plain(remainder.until)
+    return {"in": remainder.holder.value, "backups": [*remainder.backups], "until": until}
+
+
+def _remainder_text(remainder: Remainder) -> str:
+    count = len(remainder.backups)
+    until = "with no known end" if remainder.until is None else f"until about {day(remainder.until)}"
+    if remainder.is_held:
+        until = "at least until a hold ends"
+    match remainder.holder:
+        case Holder.SHARED_FILES:
+            return f"ALL of it stays in data files that {counted(count, 'later backup needs', 'later backups need')}, {until}."
+        case Holder.LATER_BACKUPS:
+            subject = counted(count, "later backup has", "later backups have")
+            return f"{subject} what was still in etcd or its history, {until}."
+        case Holder.EARLIER_BACKUPS:
+            return f"{counted(count, 'earlier backup has', 'earlier backups have')} what existed already, {until}."
+        case Holder.ARCHIVE:
+            return (
+                f"The archive's files have each value that was written, {until}. "
+                "But the moments just before and after this backup may no longer restore."
+            )
+
+
+def _backup_command(copies: AllCopies, repository: str, cluster: str) -> Command:
+    """The command that makes a new backup of `cluster` in the same places."""
+    configuration = copies.access_to(copies.names[0]).configuration
+    implied = [USUAL_CLUSTER] if configuration is None else list(configuration.clusters)
+    choice = options("--cluster", [] if implied == [cluster] else [cluster])
+    if repository and not copies.is_plain(repository):
+        return suggest(OWN, "backstay backup {}{}", repository, choice)
+    return suggest(OWN, "backstay backup{}", choice)
+
+
+def refusal(copies: AllCopies, plans: Mapping[str, DeletionPlan], repository: str) -> errors.BackstayError:
+    """The error about the first obstacle in `plans`, with the step that removes it."""
+    obstacles = [obstacle for plan in plans.values() for obstacle in plan.obstacles]
+    first = obstacles[0]
+    places = dict.fromkeys(one.copy.place for one in obstacles if one.protection is first.protection)
+    subject = f"the backup of {moment(first.copy.time)}"
+    step: str
+    match first.protection:
+        case Protection.HOLD:
+            assert first.hold is not None
+            why = f"{subject} is held: {first.hold.reason}"
+            hold = arguments(filter(None, (repository, first.hold.id)))
+            step = advice("if nobody needs it, run `backstay hold remove {} --reason TEXT` first", hold)
+        case Protection.LOSS:
+            why = f"{subject} is held, because it is the last one before a loss of data"
+            step = _step_after_loss(first)
+        case Protection.LOCK:
+            assert first.until is not None
+            why = f"the storage has locked {subject} until {moment(first.until)}"
+            step = _step_after_lock(plans)
+        case Protection.LAST_GOOD:
+            why = f"{subject} is the last good one: no later backup is intact, current and as complete"
+            step = advice("make a new backup first: `{}`", _backup_command(copies, repository, first.copy.cluster))
+    return errors.BACKUP_PROTECTED.error(f"nothing was deleted: {why}", where=", ".join(places), next_step=step)
+
+
+def _step_after_loss(obstacle: Obstacle) -> str:
+    copy = obstacle.copy
+    if obstacle.hold is None:
+        release = suggest(OWN, "backstay hold remove {} --reason TEXT", copy.place)
+    else:
+        release = suggest(OWN, "backstay hold remove {} {} --reason TEXT", copy.place, obstacle.hold.id)
+    return advice("see the loss with `backstay status`; if nobody needs that data, run `{}` first", release)
+
+
+def _step_after_lock(plans: Mapping[str, DeletionPlan]) -> str:
+    free = [
+        suggest(OWN, "backstay delete {} {}", name, arguments(copy.id for copy in plan.copies))
+        for name, plan in plans.items()
+        if not plan.obstacles
+    ]
+    if not free:
+        return "repeat the command after that time"
+    return advice("repeat the command after that time; to delete the other copies now, run `{}`", in_a_row(free))

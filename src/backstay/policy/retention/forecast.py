@@ -1,0 +1,68 @@
+"""Predicts when backups will have expired, by applying the rules to the backups that the schedule is going to add. Pure."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from backstay.formats.assessment import NOT_ASSESSED
+from backstay.policy import plain_retention
+from backstay.policy.plain_retention import BackupFile, Retention
+from backstay.policy.retention.decide import Kept, decide
+from backstay.policy.retention.points import Point
+from backstay.policy.retention.policy import Policy
+
+NextBackup = Callable[[datetime], datetime]
+"""Returns the time of the first scheduled backup after a time."""
+
+_EXACT_BACKUPS = 200
+"""So many future backups are listed one by one. After them, one a day stands for the others, which can only delay an expiry."""
+_ALMOST_A_DAY = timedelta(hours=22)
+_MARGIN = timedelta(days=62)
+
+
+def expiry_of_points(
+    ids: Collection[str], points: Sequence[Point], policy: Policy, kept: Kept, next_backup: NextBackup, now: datetime
+) -> datetime | None:
+    """When `policy` drops the last of these `ids`; None if one of them stays. `points` are those of one cluster, oldest first."""
+    newest = points[-1]
+    best = max(point.verified for point in points)
+    model = replace(newest, stored=None, verified=best, assessment=NOT_ASSESSED, is_extra=False, replaces_in="")
+
+    def have_expired(times: Sequence[datetime]) -> bool:
+        added = [replace(model, sequence=number, signed=time) for number, time in enumerate(times, 1 << 60)]
+        decision = decide([*points, *added], times[-1], policy, kept)
+        return not any(point.id in ids for point in decision.keep)
+
+    return _first_time(have_expired, _future_backups(next_backup, now, policy.window))
+
+
+def expiry_of_files(
+    names: Collection[str], files: Sequence[BackupFile], retention: Retention, next_backup: NextBackup, now: datetime
+) -> datetime | None:
+    """As `expiry_of_points`, for plain files."""
+    revision = max((file.revision or 0 for file in files), default=0) + 1
+
+    def have_expired(times: Sequence[datetime]) -> bool:
+        added = [BackupFile(time.isoformat(), time, good=True, revision=revision) for time in times]
+        decision = plain_retention.decide([*files, *added], times[-1], retention)
+        return not any(name in names for name in decision.keep)
+
+    window = retention.keep if retention.policy is None else retention.policy.window
+    return _first_time(have_expired, _future_backups(next_backup, now, window))
+
+
+def _future_backups(next_backup: NextBackup, now: datetime, window: timedelta) -> list[datetime]:
+    times = [next_backup(now)]
+    while len(times) < _EXACT_BACKUPS:
+        times.append(next_backup(times[-1]))
+    while times[-1] < now + 2 * window + _MARGIN:
+        times.append(next_backup(times[-1] + _ALMOST_A_DAY))
+    return times
+
+
+def _first_time(have_expired: Callable[[Sequence[datetime]], bool], times: Sequence[datetime]) -> datetime | None:
+    index = bisect_left(range(len(times)), True, key=lambda last: have_expired(times[: last + 1]))
+    return times[index] if index < len(times) else None

@@ -1,0 +1,303 @@
+"""Opens the places that an everyday command works on: the one that the user has named, or else all of backstay.toml."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import datetime
+from functools import cached_property, partial
+from typing import TypeVar
+
+from backstay import errors
+from backstay.backups.all_copies.backups import (
+    Backup,
+    BackupCopy,
+    State,
+    copies_in,
+    in_state,
+    match_copies,
+    named_backups,
+)
+from backstay.backups.all_copies.place import Place, Rules
+from backstay.backups.all_copies.repository_place import RepositoryPlace
+from backstay.blobs.wrappers.read_only import ReadOnlyStore
+from backstay.blobs.wrappers.retry import RetryPolicy
+from backstay.config.model import Cluster, Form
+from backstay.config.parser import load
+from backstay.errors.findings import Finding
+from backstay.errors.suggest import advice
+from backstay.policy.plain_retention import Retention
+from backstay.policy.retention.policy import Policy
+from backstay.repository.notes.tags import is_tag
+from backstay.repository.points.selection import choose_point
+from backstay.repository.repository import Documents
+from backstay.repository.retention.holds import Hold
+from backstay.resolve.default_repository import configured_repositories, repository_of
+from backstay.resolve.repositories import Access, opened_repository, state_of
+from backstay.resolve.repository_names import Named
+from backstay.resolve.retention_policy import with_entry_of
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import ThreadedWorkers
+from backstay.telemetry import Reporter, SilentReporter
+
+Result = TypeVar("Result")
+
+_PATIENCE_SECONDS = 120.0
+"""How long a further place may take to list its backups. A share that hangs must not hide the other places."""
+_FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
+
+
+class AllCopies:
+    """The place at `location`, or all places if that is empty. `cluster` narrows them, and their backups.
+
+    If one of several places fails, it is left out from then on, and its error is in `failures`.
+    If all fail, the first error is raised.
+    """
+
+    def __init__(
+        self, location: str, access: Access, reporter: Reporter, *, cluster: str = "", may_write: bool
+    ) -> None:
+        self._location = location
+        self._reporter = reporter
+        self._cluster = cluster
+        self._may_write = may_write
+        self._accesses = _named_access(location, access) if location else _configured_accesses(access, cluster)
+        self._documents: dict[str, Documents] = {}
+        self.failures: dict[str, errors.BackstayError] = {}
+
+    @property
+    def names(self) -> list[str]:
+        """The places. The first one is that which a command reads if it reads only one."""
+        return list(self._accesses)
+
+    def access_to(self, name: str) -> Access:
+        """The access to one place, with its entry in backstay.toml if the user has not typed a location."""
+        return self._accesses[name]
+
+    def location_of(self, name: str) -> str:
+        """The directory or the address of a place."""
+        named = self._accesses[name].named
+        return self._location if named is None else named.entry.location
+
+    def is_plain(self, name: str) -> bool:
+        """Whether a place has plain files."""
+        named = self._accesses[name].named
+        return named is not None and named.entry.form is Form.PLAIN
+
+    def configured_cluster(self, name: str, cluster: str) -> Cluster | None:
+        """`cluster` in backstay.toml, if it uses the place `name`."""
+        named = self._entry(name)
+        clusters = () if named is None else named.configuration.clusters_of(named.entry.name)
+        return next((one for one in clusters if one.name == cluster), None)
+
+    @cached_property
+    def backups(self) -> list[Backup]:
+        """The backups in all states, oldest first. A repository whose list of backups is damaged has failed."""
+
+        def sound_copies(place: Place) -> list[BackupCopy]:
+            if isinstance(place, RepositoryPlace):
+                place.catalogue.require_sound()
+            return place.copies()
+
+        return self.match(self.read(sound_copies).values())
+
+    def match(self, places: Iterable[Sequence[BackupCopy]]) -> list[Backup]:
+        """The backups of the chosen cluster, given the copies in each place."""
+        return match_copies([[copy for copy in copies if self._cluster in ("", copy.cluster)] for copies in places])
+
+    def choose(self, wanted: str) -> Backup:
+        """The kept backup that `wanted` means as the value of --at. Raises `POINT_NOT_FOUND`, `USAGE`, `KEY_UNAVAILABLE`."""
+        found = in_state((backup for backup in self.backups if backup.has_id(wanted)), State.KEPT)
+        if found:
+            return found[0]
+        kept = in_state(self.backups, State.KEPT)
+        answers = self.run(partial(self._ask, wanted)).values()
+        ids = [answer for answer in answers if isinstance(answer, str)]
+        found = [backup for backup in kept if any(map(backup.has_id, ids))]
+        found = found or named_backups(kept, wanted, SystemClock().now())
+        refusals = [answer for answer in answers if isinstance(answer, errors.BackstayError)]
+        if len({backup.first.cluster for backup in found}) == 1:
+            return found[-1]
+        if refusals:
+            raise refusals[0]
+        if found:
+            raise errors.USAGE.error(f"`{wanted}` fits backups of several clusters", next_step="add --cluster NAME")
+        raise self.not_found(wanted)
+
+    def _ask(self, wanted: str, place: Place) -> str | errors.BackstayError | None:
+        if not isinstance(place, RepositoryPlace):
+            return None
+        try:
+            return choose_point(place.repository, place.catalogue.of_cluster(self._cluster), wanted).id
+        except (errors.PointNotFound, errors.Usage, errors.KeyUnavailable) as refusal:
+            return refusal
+
+    def add_tag(self, backup: Backup, tag: str) -> list[str]:
+        """Tag each copy of `backup`. Returns the places that have the tag now."""
+        return list(self.run_on([backup], lambda place, copies: place.add_tag(copies[0], tag)))
+
+    def add_hold(self, backup: Backup, reason: str, until: datetime | None) -> tuple[dict[str, Hold], list[Finding]]:
+        """Hold each copy of `backup`. Returns the stored hold by place, and the findings about locks."""
+        hold = Hold(os.urandom(8).hex(), SystemClock().now(), reason, until, ())
+
+        def add(place: Place, copies: list[BackupCopy]) -> tuple[Hold, Sequence[Finding]]:
+            """A command that is repeated for a place that was away must not add a second hold in the others."""
+            for one in () if self._location else place.holds():
+                if (one.points, one.reason, one.until, one.release) == ((copies[0].id,), reason, until, None):
+                    return one, ()
+            return place.add_hold(copies[0], hold)
+
+        results = self.run_on([backup], add)
+        holds = {name: stored for name, (stored, _) in results.items()}
+        return holds, [finding for _, findings in results.values() for finding in findings]
+
+    def not_found(self, wanted: str) -> errors.BackstayError:
+        """The error for a word that names no backup. As with --at, an unknown tag counts as a mistyped line."""
+        kind = errors.USAGE if is_tag(wanted) else errors.POINT_NOT_FOUND
+        return kind.error(
+            f"no backup has the id, the tag or the time `{wanted}`",
+            where=", ".join(self.names),
+            why="; ".join(f"{name} could not be read: {problem.what}" for name, problem in self.failures.items()),
+            next_step=advice(
+                "choose an id from `backstay list REPO`" if self._location else "choose an id from `backstay list`"
+            ),
+        )
+
+    def read(self, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> dict[str, Result]:
+        """The result of quick `work` in each place that answers."""
+        first, *others = self._answering()
+        jobs = {name: partial(self.work_in, name, work) for name in others}
+        results = self._attempt(first, partial(self.work_in, first, work, accepts_remains=accepts_remains))
+        for name, result in ThreadedWorkers().work(jobs, _PATIENCE_SECONDS).items():
+            if isinstance(result, errors.BackstayError):
+                self.failures[name] = result
+            else:
+                results[name] = result
+        return self._unless_all_failed(results, [first])
+
+    def run(self, work: Callable[[Place], Result], names: Iterable[str] | None = None) -> dict[str, Result]:
+        """The result of `work` in each place that has answered so far, or in those of them with these `names`."""
+        wanted = set(self.names if names is None else names)
+        chosen = [name for name in self._answering() if name in wanted]
+        results: dict[str, Result] = {}
+        for name in chosen:
+            results |= self._attempt(name, partial(self.work_in, name, work))
+        return self._unless_all_failed(results, chosen)
+
+    def run_on(self, backups: Sequence[Backup], work: Callable[[Place, list[BackupCopy]], Result]) -> dict[str, Result]:
+        """The result of `work` in each place that has copies of `backups`, with these copies."""
+        names = {name for backup in backups for name in backup.places}
+        return self.run(lambda place: work(place, copies_in(place.name, backups)), names)
+
+    def _answering(self) -> list[str]:
+        return [name for name in self.names if name not in self.failures]
+
+    def _attempt(self, name: str, job: Callable[[], Result]) -> dict[str, Result]:
+        try:
+            return {name: job()}
+        except errors.BackstayError as problem:
+            self.failures[name] = problem
+            return {}
+
+    def _unless_all_failed(self, results: dict[str, Result], tried: Sequence[str]) -> dict[str, Result]:
+        if tried and not results:
+            raise self.failures[tried[0]]
+        return results
+
+    def work_in(self, name: str, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> Result:
+        """The result of `work` in one place. Raises its errors. `accepts_remains` is as in `opened_repository`."""
+        with self._open_plain(name) if self.is_plain(name) else self._open_repository(name, accepts_remains) as place:
+            return work(place)
+
+    @contextmanager
+    def _open_repository(self, name: str, accepts_remains: bool) -> Iterator[Place]:
+        access = self._accesses[name]
+        entry = self._entry(name)
+        has_warned = name in self._documents
+        with opened_repository(
+            self.location_of(name),
+            access,
+            SilentReporter() if has_warned else self._reporter,
+            self._retries(name),
+            read_only=not self._may_write,
+            accepts_remains=accepts_remains,
+        ) as repository:
+            repository.warn = self._reporter.warn
+            repository.documents = self._documents.setdefault(name, {})
+            yield RepositoryPlace(
+                name=name,
+                repository=repository,
+                state=state_of(access, repository),
+                rules=partial(self._repository_rules, name),
+                locks=entry is not None and entry.entry.lock,
+                scratch=access.scratch,
+                now=SystemClock().now(),
+            )
+
+    @contextmanager
+    def _open_plain(self, name: str) -> Iterator[Place]:
+        from backstay.backups.all_copies.plain_place import PlainPlace
+        from backstay.resolve.destinations import opened_plain_destination
+
+        access = self._accesses[name]
+        with opened_plain_destination(self.location_of(name), access, self._retries(name)) as destination:
+            store = destination.store if self._may_write else ReadOnlyStore(destination.store)
+            yield PlainPlace(
+                name=name,
+                destination=replace(destination, store=store),
+                state_directory=access.state_directory,
+                rules=partial(self._plain_rules, name),
+                now=SystemClock().now(),
+            )
+
+    def _retries(self, name: str) -> RetryPolicy | None:
+        return None if name == self.names[0] else _FEW_RETRIES
+
+    def _entry(self, name: str) -> Named | None:
+        return with_entry_of(self.location_of(name), self._accesses[name]).named
+
+    def _repository_rules(self, name: str, cluster: str) -> Rules[Policy] | None:
+        from backstay.resolve.destinations import promised_to
+
+        named = self._entry(name)
+        configured = self.configured_cluster(name, cluster)
+        if named is None or configured is None:
+            return None
+        next_backup = partial(promised_to(configured).next_backup, named.entry.name)
+        return Rules(named.entry.retention(configured.tier), next_backup, configured.max_key_loss, configured.maintain)
+
+    def _plain_rules(self, name: str, cluster: str) -> Rules[Retention] | None:
+        from backstay.resolve.destinations import plain_retention, promised_to
+
+        named = self._entry(name)
+        configured = self.configured_cluster(name, cluster)
+        if named is None or configured is None:
+            return None
+        next_backup = partial(promised_to(configured).next_backup, name)
+        return Rules(
+            plain_retention(configured, named.entry), next_backup, configured.max_key_loss, configured.maintain
+        )
+
+
+def _named_access(location: str, access: Access) -> dict[str, Access]:
+    return {location if access.named is None else access.named.entry.name: access}
+
+
+def _configured_accesses(access: Access, cluster: str) -> dict[str, Access]:
+    """The default repository, then the other repositories that the clusters use, then their plain files.
+
+    A repository that no cluster uses may be a replica of `backstay copy`, which must get its changes from its original.
+    """
+    file = access.configuration_file()
+    configuration = load(file)
+    clusters = configuration.clusters
+    chosen = [clusters[cluster]] if cluster in clusters else clusters.values()
+    used = [entry for one in chosen for entry in one.repositories]
+    entries = sorted(used, key=lambda entry: entry.form is Form.PLAIN)
+    if repositories := configured_repositories(access.config, access.environment):
+        entries.insert(0, repository_of("", repositories, access, cluster, or_first=True).entry)
+    if not entries:
+        raise errors.USAGE.error("backstay.toml has no repository", where=str(file))
+    return {entry.name: replace(access.of(configuration), named=Named(entry, configuration, file)) for entry in entries}
