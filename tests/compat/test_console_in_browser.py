@@ -17,10 +17,12 @@ from pathlib import Path
 
 import pytest
 
-from backstay.backups.agent.destination import CopyState, Verified
-from backstay.backups.agent.status import RPO_BREACHED, CopyStatus, judge
+from backstay.backups.agent.destination import Verified
+from backstay.backups.agent.status import CopyStatus, judge
+from backstay.backups.agent.status_findings import RPO_BREACHED
 from backstay.console import server
 from backstay.policy.three_two_one import CopyStorage
+from tests.support.backups.copy_states import sample_state
 from tests.support.backups.past_cluster import past_cluster
 from tests.support.backups.sample_repository import Cluster
 from tests.support.console.browser import PROGRAM, Browser, Page
@@ -204,12 +206,12 @@ def test_the_flag_on_the_ruler_is_moved_by_mouse_and_by_arrow_keys(
 def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Page, tmp_path: Path) -> None:
     now = datetime.now(UTC)
     good = backups(9, until=now)
-    state = CopyState(good[-1].id, good[-1].time, None, None, Verified(good[-1].id, "none", now, ""))
+    state = sample_state(good[-1].id, good[-1].time, None, None, Verified(good[-1].id, "none", now, ""))
     copy = CopyStatus("near", "repository", "near", CopyStorage("", "", object_store=False, plain=False), state)
     site = site_with(
         tmp_path, {"good": good, "damaged": good, "missing": [], "late": backups(9, until=now - timedelta(days=2))}
     )
-    old = replace(copy, state=CopyState("old", now - timedelta(hours=50), None, None, None))
+    old = replace(copy, state=sample_state("old", now - timedelta(hours=50), None, None, None))
     late = replace(judge("late", None, [old], now), findings=(RPO_BREACHED.at("near", "the last backup is 50 h old"),))
     statuses = {"damaged": judge("damaged", None, [copy], now), "late": late}
     site._status = lambda dataset: statuses.get(dataset.name)

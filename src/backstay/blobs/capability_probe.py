@@ -15,7 +15,7 @@ from datetime import timedelta
 
 from backstay import errors
 from backstay.blobs.interface import Answer, BlobStore, Features, lifecycle_of
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.runtime.clock import Clock
 
 STORE_OVERWRITES = declare(
@@ -71,6 +71,7 @@ STORE_EXPIRES_OBJECTS = declare(
     "A lifecycle rule of the bucket deletes or archives objects by their age. New backups need old objects, so the rule will "
     "damage the repository.",
     "remove the rule, or limit it to another prefix: backstay deletes expired backups itself",
+    Route(Alert.PROMISES),
 )
 STORE_KEEPS_VERSIONS = declare(
     "store-keeps-versions",

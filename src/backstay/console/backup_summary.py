@@ -10,7 +10,8 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import NamedTuple
 
-from backstay.backups.agent.status import (
+from backstay.backups.agent.status import ClusterStatus
+from backstay.backups.agent.status_findings import (
     ATTEMPT_FAILED,
     BACKUP_IN_FUTURE,
     COPY_TAMPERED,
@@ -18,7 +19,6 @@ from backstay.backups.agent.status import (
     NOTHING_SAVED,
     RPO_BREACHED,
     VERIFICATION_FAILED,
-    ClusterStatus,
 )
 from backstay.backups.agent.status_summary import retirement_text, summary
 from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE

@@ -25,7 +25,7 @@ from backstay.backups.agent.own_maintenance import expecting_drills, is_due, mai
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
 from backstay.backups.agent.stalled_archives import stalled_archives
-from backstay.backups.agent.status import RUN_KILLED
+from backstay.backups.agent.status_findings import RUN_KILLED
 from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports

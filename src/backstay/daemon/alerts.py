@@ -40,7 +40,7 @@ from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Trouble
 from backstay.backups.agent.scheduler import AgentReport
-from backstay.backups.agent.status import RUN_KILLED, UNIT_FAILED
+from backstay.backups.agent.status_findings import RUN_KILLED, UNIT_FAILED
 from backstay.backups.agent.undelivered_alerts import note_delivered, note_undelivered
 from backstay.backups.archive.status_files import present_problems
 from backstay.config.model import Configuration

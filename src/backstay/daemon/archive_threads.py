@@ -13,7 +13,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.agent.status import ARCHIVE_FAILING
+from backstay.backups.agent.status_findings import ARCHIVE_FAILING
 from backstay.backups.archive.follower import FollowerStatus, Intervals
 from backstay.backups.archive.service import ArchiveJob, keep_archive
 from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports, resent_text

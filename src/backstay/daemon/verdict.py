@@ -29,7 +29,8 @@ from backstay.backups.agent.problems import Trouble
 from backstay.backups.agent.record_spool import RecordSpool, entries_of_killed_run, entries_of_run
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
-from backstay.backups.agent.status import ARCHIVE_PAUSE, TROUBLE_OPEN, ClusterStatus
+from backstay.backups.agent.status import ARCHIVE_PAUSE, ClusterStatus
+from backstay.backups.agent.status_findings import TROUBLE_OPEN
 from backstay.backups.archive.status_files import read_reports
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts

@@ -7,7 +7,7 @@ JSON, and one function turns findings into an exit status. The codes are a stabl
 from __future__ import annotations
 
 from collections.abc import Iterable
-from enum import IntEnum
+from enum import Enum, IntEnum, auto
 
 from backstay.errors.suggest import advice
 from backstay.runtime.quick_dataclass import dataclass
@@ -24,6 +24,35 @@ class Severity(IntEnum):
         return self.name.lower()
 
 
+class Alert(Enum):
+    """The alerts that can report a finding about backups. `backups.agent.alerts` has their names and texts."""
+
+    BACKUPS = auto()
+    BREAKS = auto()
+    CHECKS = auto()
+    PROMISES = auto()
+    RETENTION = auto()
+    ARCHIVE = auto()
+    VERDICT = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """How a finding reaches people. Unless it names another `alert`, the verdict after a run reports it."""
+
+    alert: Alert | None = Alert.VERDICT
+    """None if the finding only repeats an alert."""
+    explained_by: tuple[Alert, ...] = ()
+    """While one of these alerts is open, the verdict sends none for this finding."""
+    is_urgent: bool = False
+    """Whether it is reported even while backups fail, which explains all other findings."""
+    is_in_storage: bool = False
+    """Whether `status` looks for it in the storages, and so ignores what the last run of this host has found."""
+
+
+_BY_VERDICT = Route()
+
+
 @dataclass(frozen=True, slots=True)
 class FindingKind:
     """One declared finding. `remedy` is a template for `advice`."""
@@ -32,6 +61,7 @@ class FindingKind:
     severity: Severity
     meaning: str
     remedy: str
+    route: Route = _BY_VERDICT
 
     @property
     def headline(self) -> str:
@@ -66,9 +96,9 @@ class Finding:
 _catalogue: dict[str, FindingKind] = {}
 
 
-def declare(code: str, severity: Severity, meaning: str, remedy: str) -> FindingKind:
+def declare(code: str, severity: Severity, meaning: str, remedy: str, route: Route = _BY_VERDICT) -> FindingKind:
     """Add a finding to the catalogue. The module with the check calls this when it is imported."""
-    kind = FindingKind(code, severity, meaning, remedy)
+    kind = FindingKind(code, severity, meaning, remedy, route)
     if code in _catalogue:
         raise ValueError(f"finding code {code!r} is declared twice")
     _catalogue[code] = kind
@@ -78,6 +108,11 @@ def declare(code: str, severity: Severity, meaning: str, remedy: str) -> Finding
 def catalogue() -> dict[str, FindingKind]:
     """Every finding declared by the modules imported so far, by code."""
     return dict(_catalogue)
+
+
+def route_of(code: str) -> Route:
+    """The route of a finding whose module is imported. An error has the usual one."""
+    return _catalogue[code].route if code in _catalogue else _BY_VERDICT
 
 
 def worst(findings: Iterable[Finding]) -> Severity | None:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.deletion import Deletion
@@ -26,6 +26,7 @@ HISTORY_BREAK = declare(
     "deleted more keys than `max_key_loss` allows. The last backup before this break is kept until you decide.",
     "to get the data back, run `sudo backstay doctor` on etcd's host. If keys were deleted, first look at what is missing, with "
     "`backstay kube lost`. If the change was intended, run `backstay hold remove --reason TEXT`",
+    Route(Alert.BREAKS),
 )
 KEYS_NOT_BACK = declare(
     "keys-not-back",

@@ -30,6 +30,7 @@ from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.tiers import Tier
 from backstay.policy.verification import Checked, due, oldest
 from backstay.repository.notes.verification_results import rank
+from tests.support.backups.copy_states import sample_state
 
 BEGIN = datetime(2026, 9, 1, tzinfo=UTC)
 """Ninety days from here hold the night in which Europe's clocks go back."""
@@ -195,7 +196,7 @@ class SimulatedCopy:
 
     def state(self, now: datetime) -> CopyState:
         """What is there."""
-        return CopyState(str(self._numbers), self.newest(now), None, None)
+        return sample_state(str(self._numbers), self.newest(now), None, None)
 
     def _retain(self, now: datetime) -> int:
         policy = replace(self.promise.retention, zone=ZONE)

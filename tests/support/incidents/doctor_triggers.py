@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 from backstay import errors
-from backstay.backups.agent.status import ATTEMPT_FAILED
+from backstay.backups.agent.status_findings import ATTEMPT_FAILED
 from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey
 from backstay.backups.folder.timestamps import TimeSource
 from backstay.cluster.peer_handshake import FailedHandshake, Fault

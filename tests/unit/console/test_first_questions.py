@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.backups.agent.destination import CopyState, Verified
+from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.status import CopyStatus, judge
 from backstay.blobs.local import LocalStore
 from backstay.console.backup_summary import verdict
@@ -25,6 +25,7 @@ from backstay.kube.objects.revision_times import Moments
 from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.repositories import Access
 from backstay.resolve.status.repository import unconfigured_copy
+from tests.support.backups.copy_states import sample_state
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 from tests.support.console.console_pages import text_of
 from tests.support.console.console_server import ConsoleClient, served, site_of
@@ -100,7 +101,7 @@ def test_a_backup_that_failed_its_last_verification_is_not_called_verified(tmp_p
     """It may have passed an earlier one."""
     found = backups(9)
     place = CopyStorage("", "", object_store=False, plain=False)
-    state = CopyState(found[-1].id, found[-1].time, None, None, Verified(found[2].id, "none", NOW, ""))
+    state = sample_state(found[-1].id, found[-1].time, None, None, Verified(found[2].id, "none", NOW, ""))
     status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], NOW)
     site = site_with(tmp_path, {"shop": found}, status)
     assert contents(site, site.datasets["shop"], "")["failed"] == {found[2].id}
@@ -136,7 +137,7 @@ def test_clusters_with_unverified_backups_are_not_called_good(tmp_path: Path) ->
 def test_a_backup_of_the_future_does_not_hide_that_later_ones_are_missing() -> None:
     found = backups(9)
     found[-1] = replace(found[-1], time=NOW + timedelta(days=1))
-    state = CopyState(
+    state = sample_state(
         point="", newest=found[-2].time, verified=None, rebuilt=None, future=((found[-1].id, found[-1].time),)
     )
     status = judge("prod", None, [unconfigured_copy("near", state)], NOW)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.backups.agent.destination import CopyState, Verified
+from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.status import CopyStatus, judge
 from backstay.blobs.local import LocalStore
 from backstay.console import server
@@ -19,6 +19,7 @@ from backstay.console.backup_summary import largest_drop, verdict
 from backstay.console.pages.backups import contents
 from backstay.console.site import Dataset
 from backstay.policy.three_two_one import CopyStorage
+from tests.support.backups.copy_states import sample_state
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 from tests.support.console.console_server import served, site_of
 from tests.support.console.console_sites import NOW, backups, record_of, site_with
@@ -76,7 +77,7 @@ def test_a_drop_is_shown_at_its_lowest_point(keys: tuple[int, ...], lowest: int)
 def test_a_backup_is_late_only_by_the_promise() -> None:
     found, now = backups(9), NOW.replace(hour=23, minute=59)
     place = CopyStorage("", "", object_store=False, plain=False)
-    state = CopyState(found[-1].id, found[-1].time, None, None, recent=record_of(found))
+    state = sample_state(found[-1].id, found[-1].time, None, None, recent=record_of(found))
     status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], now)
     assert verdict(found, status, now).sentence == "No backup for 15 h"
     assert verdict(found, None, now).sentence == "Last night’s backup is good"
@@ -121,7 +122,7 @@ def test_a_new_backup_is_noticed_at_once(tmp_path: Path) -> None:
 def test_a_damaged_backup_is_neither_hidden_nor_taken_for_another(level: str, damaged: str, sentence: str) -> None:
     found = backups(9, level=level)
     place = CopyStorage("", "", object_store=False, plain=False)
-    state = CopyState(found[-1].id, found[-1].time, None, None, Verified(damaged, "none", NOW, ""))
+    state = sample_state(found[-1].id, found[-1].time, None, None, Verified(damaged, "none", NOW, ""))
     status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], NOW)
     said = verdict(found, status, NOW)
     assert said.sentence == sentence

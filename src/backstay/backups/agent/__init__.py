@@ -8,6 +8,7 @@
     status       the one verdict on the backups; `last_verdict` keeps it between runs
     report       compares the record with the promise; `gaps` finds the times without a backup, `record_spool` records the runs
     destination  the interface of one place for copies; `repository_destination` and `plain_destination` implement it
+    copy_state   builds what `status` knows about one place, from `repository_state` or `plain_state`
     journal      the state of a host between runs
     metrics      exports everything to Prometheus
 

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from backstay import errors
 from backstay.backups.plain.vanished_backups import POINTS_VANISHED
-from backstay.errors.findings import Finding, Severity, declare
-from backstay.formats.assessment import NOT_ASSESSED, Assessment
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.formats.assessment import Assessment
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.record.entries import Entry
 from backstay.runtime.quick_dataclass import dataclass
@@ -39,6 +39,7 @@ POINTS_DISPUTED = declare(
     "`backstay list REPO --expired` shows which host marked the backups. If nobody can explain why the host did "
     "that, somebody may have stolen the host's key. In that case, revoke the key with `backstay revoke REPO HOST --root-key KIT`, "
     "where KIT is the recovery kit",
+    Route(Alert.RETENTION, explained_by=(Alert.RETENTION,), is_in_storage=True),
 )
 LARGEST_LOSS = 0.2
 """The largest share of points that may disappear between two runs without a finding."""
@@ -161,9 +162,9 @@ def with_vanished_finding(check: CheckResult, before: int | None) -> CheckResult
     return replace(check, findings=(*check.findings, found))
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CopyState:
-    """The state of a copy.
+    """The state of a copy. Only `copy_state.build_state` makes one, and no field has a default that could hide a forgotten one.
 
     `newest` is the time of the newest point, `point` its id or name. `verified` is the highest level of the last point that was
     verified, `rebuilt` the last complete rebuild. `failed` is set if the last verification of a point did not reach the level
@@ -174,46 +175,44 @@ class CopyState:
     newest: datetime | None
     verified: Verified | None
     rebuilt: Verified | None
-    failed: Verified | None = None
-    points: int | None = None
-    disputed: int = 0
+    failed: Verified | None
+    points: int | None
+    disputed: int
     """How many points are marked or listed as deleted, although the policy keeps them."""
-    name_conflict: str = ""
+    name_conflict: str
     """The two clusters that are backed up to this copy under one name; empty if there is only one."""
-    archived: datetime | None = None
+    archived: datetime | None
     """The archive in this copy restores every change up to this time; None without an archive."""
-    archive_gap: str = ""
+    archive_gap: str
     """Why newer changes in this copy cannot be restored; empty if nothing prevents that."""
-    archive_problem: str = ""
-    """The problem of the archive that this host writes to this copy; empty if it has none."""
-    oldest: datetime | None = None
+    oldest: datetime | None
     """The time of the oldest point, if it is known."""
-    store_keys: tuple[str, ...] = ()
+    store_keys: tuple[str, ...]
     """The names of the keys with which `backstay serve` encrypted the values in the newest point, if they are known."""
-    listed: tuple[tuple[str, datetime, str], ...] = ()
+    listed: tuple[tuple[str, datetime, str], ...]
     """The id, the time and the highest level of each point, oldest first, if they were read anyway."""
-    failed_drill: Verified | None = None
+    failed_drill: Verified | None
     """The last drill, if it has failed."""
-    damaged: tuple[str, ...] = ()
+    damaged: tuple[str, ...]
     """The ids of the points in which a reader has met damage."""
-    overdue: int = 0
+    overdue: int
     """How many points expired days ago, if nobody has deleted any since."""
-    is_encrypted: bool = False
-    key_used: datetime | None = None
+    is_encrypted: bool
+    key_used: datetime | None
     """When a secret key last decrypted a backup on this host, or passed `recipient test` anywhere."""
-    breaks: tuple[Finding, ...] = ()
+    breaks: tuple[Finding, ...]
     """The breaks about which nobody has decided."""
-    gaps: tuple[Finding, ...] = ()
+    gaps: tuple[Finding, ...]
     """The backups that nothing was compared with, although the backups have gone on."""
-    future: tuple[tuple[str, datetime], ...] = ()
+    future: tuple[tuple[str, datetime], ...]
     """The name and the time of each last backup that is dated in the future. Its age is unknown, so `newest` ignores it."""
-    left_behind: tuple[tuple[str, str], ...] = ()
+    left_behind: tuple[tuple[str, str], ...]
     """The id of each backup that cannot expire because its host has gone, and a sentence that says so."""
-    recent: tuple[Entry, ...] = ()
+    recent: tuple[Entry, ...]
     """What other hosts have recorded lately, oldest first."""
-    last_written: str = ""
+    last_written: str
     """The backup that was made last. It is not `point` if it is stale."""
-    assessment: Assessment = NOT_ASSESSED
+    assessment: Assessment
     """That of `last_written`."""
 
 

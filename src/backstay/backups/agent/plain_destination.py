@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.destination import CheckResult, CopyState, ExtraBackup, MaintenanceResult, Stored
-from backstay.backups.agent.plain_state import INTACT, plain_state
+from backstay.backups.agent.plain_state import INTACT, plain_breaks, plain_state
 from backstay.backups.assessment.checks import assess
 from backstay.backups.assessment.last_report import save_report
 from backstay.backups.create.settings import BackupSettings
@@ -27,7 +27,7 @@ from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, rec
 from backstay.backups.plain.gaps import gap_findings
 from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.ledger import PlainLedger
-from backstay.backups.plain.origin import ANY, Origin
+from backstay.backups.plain.origin import Origin
 from backstay.backups.plain.upload import pack
 from backstay.backups.plain.vanished_backups import vanished_findings
 from backstay.backups.retention.confirmed_marks import confirmed_marks
@@ -35,7 +35,6 @@ from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.durable import Disk
 from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.history.break_holds import unheld_findings
 from backstay.history.breaks import with_evidence
 from backstay.history.holds import warnings_among
 from backstay.history.key_loss import KeyCount
@@ -178,14 +177,8 @@ class OpenPlainCopy:
 
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
-        copy = self._copy
-        findings = [
-            *self._former_breaks(),
-            *held_file_findings(self._destination, copy.name, self._cluster, self._last_backups()),
-        ]
-        if (host := self._last_backups()) is not None:
-            findings += unheld_findings(PlainLedger(self._destination, ANY), host, copy.name)
-        return tuple(findings)
+        own = plain_breaks(self._destination, self._copy.name, self._cluster, self._last_backups())
+        return (*self._former_breaks(), *own)
 
     def released(self) -> Collection[str]:
         """The names of the backups that a person has given up."""
@@ -212,16 +205,15 @@ class OpenPlainCopy:
 
     def state(self, now: datetime) -> CopyState:
         holdings = examine(self._destination, self._cluster)
-        state = plain_state(
-            self._destination,
+        return plain_state(
             holdings,
             self._copy.name,
             self._cluster,
-            self._last_backups(),
             now,
-            self._copy.settings.max_key_loss,
+            breaks=self.breaks(),
+            remembered=self._remembered(),
+            max_key_loss=self._copy.settings.max_key_loss,
         )
-        return replace(state, breaks=(*self._former_breaks(), *state.breaks))
 
     def key_counts(self, since: datetime) -> list[KeyCount]:
         """The counts of keys in the backups after `since`."""

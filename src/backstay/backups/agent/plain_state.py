@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 
+from backstay.backups.agent.copy_state import Latest, Losses, build_state
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.repository_state import is_in_future
 from backstay.backups.plain.destination import Destination, Holdings, uncompared_files
@@ -11,9 +13,10 @@ from backstay.backups.plain.gaps import gap_findings
 from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.ledger import PlainLedger
 from backstay.backups.plain.origin import ANY, Origin
+from backstay.errors.findings import Finding
 from backstay.formats.assessment import NOT_ASSESSED
 from backstay.history.break_holds import unheld_findings
-from backstay.history.last_backups import LastBackups
+from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.policy.plain_retention import Whose
 
 INTACT = "intact"
@@ -21,15 +24,16 @@ ENGINE = "backstay, by the SHA-256 in its .json"
 
 
 def plain_state(
-    destination: Destination,
     holdings: Holdings,
     name: str,
     cluster: Origin,
-    host: LastBackups | None,
     now: datetime,
+    *,
+    breaks: Sequence[Finding],
+    remembered: Sequence[LastBackup],
     max_key_loss: float,
 ) -> CopyState:
-    """The state of the backups of `cluster` among the `holdings` of the place `name`. Raises the errors of the storage."""
+    """The state of the backups of `cluster` among the `holdings` of the place `name`."""
     recorded = [backup for backup in holdings.backups if backup.has_record]
     # Earlier releases did not record the cluster.
     own = [one.file for one in recorded if cluster.whose(one.origin) is Whose.OWN] or [
@@ -39,17 +43,28 @@ def plain_state(
     dated.sort(key=lambda file: (file.saved, file.name), reverse=True)
     newest = next((file for file in dated if not file.assessment.is_stale), None)
     waiting = uncompared_files(holdings.backups, holdings.released)
-    breaks = held_file_findings(destination, name, cluster, host)
-    return CopyState(
+    latest = Latest(
         point=newest.name if newest else "",
         newest=newest.saved if newest else None,
         # Each backup is read back when it is made, so the time in its name is that of a verification.
         verified=Verified(point=newest.name, level=INTACT, time=newest.saved, engine=ENGINE) if newest else None,
         rebuilt=None,
+        failed=None,
+        failed_drill=None,
         last_written=dated[0].name if dated else "",
         assessment=dated[0].assessment if dated else NOT_ASSESSED,
-        damaged=tuple(file.name for file in own if not file.good and (newest is None or file.saved > newest.saved)),
         future=tuple((file.name, file.saved) for file in own if file.name in waiting and is_in_future(file.saved, now)),
-        breaks=(*breaks, *(unheld_findings(PlainLedger(destination, ANY), host, name) if host is not None else ())),
-        gaps=gap_findings(holdings, name, cluster, host.read() if host is not None else (), max_key_loss),
     )
+    losses = Losses(
+        damaged=tuple(file.name for file in own if not file.good and (newest is None or file.saved > newest.saved)),
+        breaks=tuple(breaks),
+        gaps=gap_findings(holdings, name, cluster, remembered, max_key_loss),
+        left_behind=(),
+    )
+    return build_state(latest, losses=losses, contents=None, upkeep=None, recent=())
+
+
+def plain_breaks(destination: Destination, name: str, cluster: Origin, host: LastBackups | None) -> list[Finding]:
+    """The breaks of `cluster` about which nobody has decided. Raises the errors of the storage."""
+    unheld = unheld_findings(PlainLedger(destination, ANY), host, name) if host is not None else ()
+    return [*held_file_findings(destination, name, cluster, host), *unheld]

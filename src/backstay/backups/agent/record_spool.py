@@ -15,7 +15,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
-from backstay.backups.agent.status import RUN_KILLED
+from backstay.backups.agent.status_findings import RUN_KILLED
 from backstay.durable import Disk, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.repository.document_fields import NEWEST_FORMAT, Fields

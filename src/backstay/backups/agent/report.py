@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 from itertools import groupby
 
-from backstay.backups.agent import status as verdict
+from backstay.backups.agent import status_findings as verdict
 from backstay.backups.agent.gaps import Promises, Span, find_spans, spans_until
 from backstay.backups.agent.status import ClusterStatus
 from backstay.errors.findings import Finding, Severity, catalogue

@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.report import Event, EventKind, Report
 from backstay.backups.agent.scheduled_retention import RETENTION_WAITS
-from backstay.backups.agent.status import DELETION_OVERDUE, DRILL_OVERDUE, RTO_UNMEASURED
+from backstay.backups.agent.status_findings import DELETION_OVERDUE, DRILL_OVERDUE, RTO_UNMEASURED
 from backstay.backups.agent.status_summary import headline, retirement_text, summary, trouble_phrase
 from backstay.backups.agent.troubles import INTERRUPTED
 from backstay.backups.plain.vanished_backups import POINTS_VANISHED

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.backups.agent.copy_state import Upkeep
 from backstay.backups.agent.destination import (
     POINTS_DISPUTED,
     CheckResult,
@@ -28,11 +29,12 @@ from backstay.backups.agent.destination import (
 from backstay.backups.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
 from backstay.backups.agent.repository_state import (
     Heads,
-    copy_state_of,
+    HostView,
+    latest_of,
     newest_time,
     read_heads,
     recent_entries,
-    with_comparisons,
+    repository_state,
 )
 from backstay.backups.agent.scheduled_retention import RetentionResult, mark, merge, recall, sweep
 from backstay.backups.create.host_state import WriterState
@@ -65,15 +67,13 @@ from backstay.repository.notes.verification_results import (
     DRILLED,
     LEVELS,
     Fact,
-    newest_by_point,
     rank,
     read_facts,
 )
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import damaged_points
-from backstay.repository.points.extra_backups import extra_backups, tagged_as_extra
+from backstay.repository.points.extra_backups import tagged_as_extra
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
-from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Documents, Entropy, Repository
@@ -286,7 +286,7 @@ class OpenRepositoryCopy:
             TurnNotes(self._repository, self._copy.cluster).prune()
 
     def _drill_of_other_host(self, points: Sequence[Manifest], facts: Sequence[Fact], now: datetime) -> Verified | None:
-        state = copy_state_of(points, facts, now)
+        state = latest_of(points, facts, now)
         if state.rebuilt is None or state.failed_drill is not None or state.rebuilt.time > now:
             return None
         own_key = self._state.signing_key().public
@@ -350,43 +350,27 @@ class OpenRepositoryCopy:
         self._state.lend_epochs(self._repository)
         catalogue = read_catalogue(self._repository).require_sound()
         facts = read_facts(self._repository)
-        points = self._points(catalogue)
-        disputed = len(self._marked_by_others(catalogue, self._marked_against_policy(catalogue, facts, now)))
-        shared = conflicting_clusters(self._repository, points)
-        best = newest_by_point(facts)
-        end = Timeline(self._repository, points).archive_end()
-        remembered = self._state.last_backups(self._copy.cluster).read()
-        # The backups of a spare machine must not hide that those of this host have stopped.
-        of_spares = lineages_of_spares(self._repository, points, [backup.id for backup in remembered])
-        own = [point for point in points if point.lineage not in of_spares]
-        state = copy_state_of(own, facts, now, extra_backups(self._repository, own))
-        return replace(
-            with_comparisons(
-                state,
-                self._repository,
-                catalogue,
-                self._copy.name,
-                self._copy.cluster,
-                remembered,
-                self._copy.settings.max_key_loss,
-            ),
-            points=len(points),
-            disputed=disputed,
-            name_conflict=shared,
-            archived=end.time,
-            archive_gap=end.problem,
+        copy = self._copy
+        remembered = self._state.last_backups(copy.cluster).read()
+        upkeep = Upkeep(
+            disputed=len(self._marked_by_others(catalogue, self._marked_against_policy(catalogue, facts, now))),
             overdue=len(self._overdue_points(catalogue, facts)),
-            damaged=tuple(point.id for point in damaged_points(self._repository, points)),
-            oldest=min((point.time for point in points), default=None),
-            store_keys=newest_store_keys(self._repository, points),
-            breaks=self.breaks(),
             is_encrypted=self._repository.is_sealed,
             key_used=self._last_key_use(),
-            recent=self._entries_of_other_hosts(now),
-            listed=tuple(
-                (point.id, point.time, best[point.id][1].level if point.id in best else "") for point in points
-            ),
         )
+        host = HostView(
+            name=copy.name,
+            cluster=copy.cluster,
+            max_key_loss=copy.settings.max_key_loss,
+            remembered=remembered,
+            spare_lineages=lineages_of_spares(
+                self._repository, self._points(catalogue), [one.id for one in remembered]
+            ),
+            breaks=self.breaks(),
+            recent=self._entries_of_other_hosts(now),
+            upkeep=upkeep,
+        )
+        return repository_state(self._repository, catalogue, facts, host, now)
 
     def _entries_of_other_hosts(self, now: datetime) -> tuple[Entry, ...]:
         """The state directory has newer news about this host than the record."""
@@ -534,7 +518,7 @@ class OpenRepositoryCopy:
         )
 
     def _has_failed_drill(self, catalogue: Catalogue, now: datetime) -> bool:
-        state = copy_state_of(self._points(catalogue), read_facts(self._repository), now)
+        state = latest_of(self._points(catalogue), read_facts(self._repository), now)
         return state.failed_drill is not None
 
     def _may_maintain(self, key: SigningKey) -> bool:

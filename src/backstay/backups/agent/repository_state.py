@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cache, partial
 
 from backstay import errors
+from backstay.backups.agent.copy_state import Contents, Latest, Losses, Upkeep, build_state
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.objectives import report_lifetime
+from backstay.errors.findings import Finding
 from backstay.formats.assessment import NOT_ASSESSED, Answer
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import gap_findings, left_behind, points_before_gaps, uncompared_points
@@ -18,7 +19,8 @@ from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import BROKEN, Catalogue, is_authorized, listed_manifests, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.notes.verification_results import Fact, PointFact, rank, unresolved_failures
-from backstay.repository.points.extra_backups import tagged_as_extra
+from backstay.repository.points.damage import damaged_points
+from backstay.repository.points.extra_backups import extra_backups, tagged_as_extra
 from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
@@ -33,35 +35,53 @@ def is_in_future(time: datetime, now: datetime) -> bool:
     return time - now > _CLOCKS_DIFFER
 
 
-def with_comparisons(
-    state: CopyState,
-    repository: Repository,
-    catalogue: Catalogue,
-    name: str,
-    cluster: str,
-    remembered: Sequence[LastBackup],
-    max_key_loss: float,
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostView:
+    """What the host that asks adds to the state of one cluster. `name` is the repository as the user types it."""
+
+    name: str
+    cluster: str
+    max_key_loss: float
+    remembered: Sequence[LastBackup]
+    spare_lineages: Collection[str]
+    """The backups of a spare machine must not hide that those of this host have stopped."""
+    breaks: Sequence[Finding]
+    recent: Sequence[Entry]
+    upkeep: Upkeep | None
+
+
+def repository_state(
+    repository: Repository, catalogue: Catalogue, facts: Sequence[Fact], host: HostView, now: datetime
 ) -> CopyState:
-    """`state` with the backups of `cluster` that nothing was compared with. `name` is the repository as the user types it."""
-    gaps = gap_findings(repository, catalogue, name, cluster, remembered, max_key_loss)
-    before_gaps = (
-        {point.id for point in points_before_gaps(repository, catalogue, cluster, remembered)} if gaps else set()
+    """The state of one cluster's backups. Raises the errors of the storage."""
+    points = [point for point in catalogue.points if point.cluster == host.cluster]
+    own = [point for point in points if point.lineage not in host.spare_lineages]
+    latest = latest_of(own, facts, now, extra_backups(repository, own))
+    waiting = uncompared_points(repository, catalogue) if latest.future else ()
+    return build_state(
+        latest._replace(future=tuple((point, time) for point, time in latest.future if point in waiting)),
+        losses=_losses(repository, catalogue, points, host),
+        contents=Contents(repository, points, facts),
+        upkeep=host.upkeep,
+        recent=host.recent,
     )
+
+
+def _losses(repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], host: HostView) -> Losses:
+    gaps = gap_findings(repository, catalogue, host.name, host.cluster, host.remembered, host.max_key_loss)
     staying = left_behind(repository, catalogue)
-    own = (point.id for point in catalogue.points if point.cluster == cluster and point.id not in before_gaps)
-    waiting = uncompared_points(repository, catalogue) if state.future else ()
-    return replace(
-        state,
+    for reported in points_before_gaps(repository, catalogue, host.cluster, host.remembered) if gaps else ():
+        staying.pop(reported.id, None)
+    return Losses(
+        damaged=tuple(point.id for point in damaged_points(repository, points)),
+        breaks=tuple(host.breaks),
         gaps=gaps,
-        future=tuple((point, time) for point, time in state.future if point in waiting),
-        left_behind=tuple((point, staying[point]) for point in own if point in staying),
+        left_behind=tuple((point.id, staying[point.id]) for point in points if point.id in staying),
     )
 
 
-def copy_state_of(
-    points: Sequence[Manifest], facts: Sequence[Fact], now: datetime, extra: Collection[str] = ()
-) -> CopyState:
-    """The state of a repository, computed from its points (oldest first) and the recorded verifications.
+def latest_of(points: Sequence[Manifest], facts: Sequence[Fact], now: datetime, extra: Collection[str] = ()) -> Latest:
+    """The newest of `points` (oldest first), and the last results among the recorded verifications.
 
     The `extra` backups must not hide that the scheduled ones have stopped, nor make the other copies look late.
     """
@@ -91,7 +111,7 @@ def copy_state_of(
     # A backup that nobody has checked, such as that of a file, ends no warning.
     checked = [point for point in past if point.assessment.readable is not Answer.UNKNOWN]
     shown = checked if checked and Answer.NO in checked[-1].assessment else past
-    return CopyState(
+    return Latest(
         last_written=shown[-1].id if shown else "",
         assessment=shown[-1].assessment if shown else NOT_ASSESSED,
         point=dated[-1].id if dated else "",

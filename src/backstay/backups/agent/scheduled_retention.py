@@ -21,7 +21,7 @@ from backstay.backups.retention.mark import apply, undelete
 from backstay.backups.retention.plan import make_plan
 from backstay.crypto.object_encryption import EpochKey
 from backstay.crypto.signatures import SigningKey
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.policy.retention.policy import Policy
 from backstay.repository.lineage.catalogue import Catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
@@ -40,6 +40,7 @@ RETENTION_WAITS = declare(
     "normal for the first deletion after you have shortened the retention.",
     "read the output of `backstay retention plan REPO`; if these backups may be deleted, run `backstay retention "
     "apply REPO --plan HASH` with the hash from that output, and with --allow CHECK for each safety check that failed",
+    Route(Alert.RETENTION),
 )
 _log = logging.getLogger(__name__)
 HEAD_LEVEL = "intact"

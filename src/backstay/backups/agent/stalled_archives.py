@@ -10,7 +10,8 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.agent.status import ARCHIVE_BEHIND, ARCHIVE_PAUSE
+from backstay.backups.agent.status import ARCHIVE_PAUSE
+from backstay.backups.agent.status_findings import ARCHIVE_BEHIND
 from backstay.backups.archive.status_files import present_problems, read_reports
 from backstay.runtime.workers import outcome
 

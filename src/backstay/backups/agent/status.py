@@ -19,11 +19,36 @@ from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.last_assessments import assessment_findings, describe_newest
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
+from backstay.backups.agent.status_findings import (
+    ADD_MAINTAIN,
+    ARCHIVE_BEHIND,
+    ARCHIVE_FAILING,
+    ARCHIVE_GAP,
+    ASK_RUN,
+    ATTEMPT_FAILED,
+    BACKUP_IN_FUTURE,
+    BACKUP_LEFT_BEHIND,
+    COPIES_MISSING,
+    COPY_BEHIND,
+    COPY_TAMPERED,
+    COPY_UNREACHABLE,
+    DELETION_OVERDUE,
+    DRILL_FAILED,
+    DRILL_OVERDUE,
+    NOTHING_SAVED,
+    RPO_BREACHED,
+    RTO_BREACHED,
+    RTO_UNMEASURED,
+    RUN_OR_RETIRE,
+    TROUBLE_OPEN,
+    VERIFICATION_FAILED,
+    VERIFICATION_OLD,
+)
 from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
 from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.backups.deletions.summary import DeletionSummary
 from backstay.errors import ExitStatus
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known
 from backstay.errors.suggest import advice
 from backstay.history.events import Event, find_events
@@ -35,186 +60,6 @@ from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
 
-_ADD_MAINTAIN = (
-    "add the line `maintain = true` below [clusters.{}] in backstay.toml. Then `backstay run` makes drills, and "
-    "deletes expired backups. Or let another host do both. On that host, run `backstay admit REPO --maintainer --root-key KIT`, "
-    "and then `backstay run --identity FILE`, where FILE has the private key of the backups"
-)
-_LET_MAINTAIN = _ADD_MAINTAIN.format("NAME")
-_ASK_RUN = (
-    "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"
-)
-_RUN_OR_RETIRE = (
-    "run `backstay run --now --cluster NAME` on the host that makes the backups. If the cluster no longer exists, or has "
-    "another name or repository, end its promise with `backstay retention retire REPO --cluster NAME`"
-)
-REVOKE_SILENT = "check that host and its timer; if it is gone for good, run `{}`"
-
-RPO_BREACHED = declare(
-    "rpo-breached",
-    Severity.ERROR,
-    "The newest backup is older than the cluster's backup policy (`tier` in backstay.toml) allows.",
-    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
-    "backup, or prints the error",
-)
-RTO_BREACHED = declare(
-    "rto-breached",
-    Severity.ERROR,
-    "The last drill took longer than the cluster's backup policy (`tier` in backstay.toml) allows.",
-    "run the drill on a faster machine or from a closer repository, or choose a tier in backstay.toml that allows more time",
-)
-RTO_UNMEASURED = declare(
-    "rto-unmeasured",
-    Severity.WARNING,
-    "backstay has no record of a drill, so it does not know how long a restore takes. With a built-in backup policy, "
-    "this finding is a note in the first three days of backups, and then a warning. With a policy of your own ([tiers.NAME] "
-    "in backstay.toml), it is a warning from the start.",
-    _LET_MAINTAIN,
-)
-DRILL_OVERDUE = declare(
-    "drill-overdue",
-    Severity.WARNING,
-    "Backups are being made, but there has been no drill for days.",
-    _LET_MAINTAIN,
-)
-DRILL_FAILED = declare(
-    "drill-failed",
-    Severity.ERROR,
-    "The last drill from one repository has failed. Until a drill passes, backstay's automatic deletion of expired "
-    "backups (`maintain = true` in backstay.toml) pauses in this repository.",
-    "repeat the drill with `backstay verify REPO --level drilled --identity FILE`, which prints what is wrong. With `maintain = "
-    "true`, you can also repeat the drill with `backstay run --now` on the host that makes the backups",
-)
-DELETION_OVERDUE = declare(
-    "deletion-overdue",
-    Severity.WARNING,
-    "Backups expired days ago, and nobody has deleted them. The repository may fill up.",
-    _LET_MAINTAIN,
-)
-BACKUP_LEFT_BEHIND = declare(
-    "backup-left-behind",
-    Severity.NOTE,
-    "The last backup of a host does not expire, because no later backup was compared with it. The host has gone, or has lost "
-    "its state.",
-    "if etcd has lost nothing since that backup, let it expire with `backstay hold remove REPO ID --reason TEXT`",
-)
-BACKUP_IN_FUTURE = declare(
-    "backup-in-future",
-    Severity.WARNING,
-    "The last backup has a time in the future, so its age is unknown. A clock is wrong, or was wrong when the backup was made.",
-    "check the clocks of this host and of the host that makes the backups; then make a new backup, with `backstay run --now`",
-)
-NOTHING_SAVED = declare(
-    "nothing-saved",
-    Severity.ERROR,
-    "backstay found no backup of this cluster in the repositories that it could read.",
-    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
-    "backup, or prints the error",
-)
-COPY_BEHIND = declare(
-    "copy-behind",
-    Severity.WARNING,
-    "One repository does not have the newest backups, which another repository has.",
-    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command sends a new "
-    "backup to the repository, or prints the error",
-)
-COPY_UNREACHABLE = declare(
-    "copy-unreachable",
-    Severity.WARNING,
-    "The backups in one repository could not be read.",
-    "check the location of the repository in backstay.toml, the credentials and the network",
-)
-COPY_TAMPERED = declare(
-    "copy-tampered",
-    Severity.ERROR,
-    "The backups in one repository were damaged, or changed by somebody else: a signature or a hash is wrong, or "
-    "backups that existed before are missing.",
-    "do not restore from this repository; find out who can write to it, or whether a lifecycle rule deletes its files; "
-    "then run `backstay repair REPO`",
-)
-COPIES_MISSING = declare(
-    "copies-missing",
-    Severity.WARNING,
-    "A recommended copy of the backups is missing or out of date. By the 3-2-1 rule, you need two copies beside etcd itself, on "
-    "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
-    "copy that is readable without backstay. This finding is only a note if at least two repositories have up-to-date backups, "
-    "or if backstay.toml names only one.",
-    "add a repository with `backstay config add --to REPO`; if one is out of date, run `backstay run --now --cluster NAME`",
-)
-VERIFICATION_OLD = declare(
-    "verification-old",
-    Severity.WARNING,
-    "In one repository, no backup was verified in the last 30 days.",
-    "run `backstay verify REPO --all --identity FILE`, where FILE has a key that decrypts the backups; then search the log of "
-    "`backstay run` for the reason why the backups were not verified",
-)
-VERIFICATION_FAILED = declare(
-    "verification-failed",
-    Severity.ERROR,
-    "A backup failed a check and has not passed that check since. It may not be possible to restore this backup. A failed "
-    "drill has another code, `drill-failed`.",
-    "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason (FILE has the private key of the "
-    "backups); restore only backups that pass this verification. If files are damaged, run `backstay repair REPO`",
-)
-
-ATTEMPT_FAILED = declare(
-    "attempt-failed",
-    Severity.WARNING,
-    "The last scheduled attempt to make a backup failed. `backstay status` reports an error when the newest backup becomes "
-    "too old.",
-    "run `backstay run --now --cluster NAME`, which tries again at once, and prints the error if it fails",
-)
-
-RUN_KILLED = declare(
-    "run-killed",
-    Severity.WARNING,
-    "A run on this host was killed before it had finished its work.",
-    "if this host was not restarted, read the log of the run: it may need more memory or more time",
-)
-UNIT_FAILED = declare(
-    "unit-failed",
-    Severity.WARNING,
-    "systemd could not start the unit that makes the backups, or has ended it.",
-    "read the reason in the journal of the unit",
-)
-HOST_SILENT = declare(
-    "host-silent",
-    Severity.WARNING,
-    "A host that took turns with this one no longer runs backstay. The other hosts make its backups.",
-    REVOKE_SILENT.format("backstay revoke REPO HOST --root-key KIT") + " for each repository",
-)
-TROUBLE_OPEN = declare(
-    "trouble-open",
-    Severity.WARNING,
-    "The last run on a host could not keep a promise of backstay.toml, such as a lock, a recipient or the retention.",
-    "solve the problem that this finding names; `backstay run --now` then shows whether it is over",
-)
-
-ARCHIVE_BEHIND = declare(
-    "archive-behind",
-    Severity.WARNING,
-    "The archive of changes in one repository has received nothing for minutes. If the cluster were lost now, the "
-    "newest changes could be lost too.",
-    "on the host that makes the backups, look at the service that runs `backstay run` or `backstay archive`: "
-    "start the service if it has stopped, otherwise read its log",
-)
-ARCHIVE_FAILING = declare(
-    "archive-failing",
-    Severity.WARNING,
-    "The archive of changes cannot read etcd, or cannot store what it has read. If the cluster were lost now, the newest "
-    "changes could be lost too.",
-    "solve the problem that this finding names; the archive tries again by itself, and continues without a gap if etcd still has "
-    "the changes",
-)
-ARCHIVE_GAP = declare(
-    "archive-gap",
-    Severity.WARNING,
-    "`backstay status` has found that the archive of etcd's changes has a gap, because a file is missing, damaged or forged. "
-    "You cannot restore the moments between that file and the first backup after it. `verify` reports the same fault as "
-    "archive-damaged.",
-    "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
-    "changes, the new backup repairs the gap",
-)
 ARCHIVE_PAUSE = timedelta(minutes=2)
 
 _STATUSES = (
@@ -282,6 +127,8 @@ class CopyStatus:
     """None if the last run of this host succeeded, or if the copy has received a backup since then."""
     runs: tuple[Run, ...] = ()
     """The last runs of this host, the newest first."""
+    archive_problem: str = ""
+    """The problem of the archive that this host writes to this copy; empty if it has none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -644,8 +491,8 @@ def _copy_findings(
         )
         found.append(COPY_BEHIND.at(copy.name, since))
     if promised.has_archive and copy.form == _REPOSITORY:
-        if state.archive_problem:
-            found.append(ARCHIVE_FAILING.at(copy.name, state.archive_problem))
+        if copy.archive_problem:
+            found.append(ARCHIVE_FAILING.at(copy.name, copy.archive_problem))
         elif state.archived is None:
             found.append(ARCHIVE_BEHIND.at(copy.name, "no changes were ever archived"))
         elif now - state.archived > ARCHIVE_PAUSE:
@@ -668,7 +515,7 @@ def _rpo_findings(status: ClusterStatus) -> list[Finding]:
         what = f"only the archive has the writes of the last {span_text(age)}"
     if unread := [copy.name for copy in status.copies if copy.state is None]:
         what = f"without {' and '.join(unread)}, {what}"
-    remedy = advice(_RUN_OR_RETIRE) if status.promised is None else ""
+    remedy = advice(RUN_OR_RETIRE) if status.promised is None else ""
     return [RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(rpo)}", remedy=remedy)]
 
 
@@ -697,4 +544,4 @@ def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
 
 def _remedy(promised: Promised) -> str:
     """What to do if nobody drills or deletes."""
-    return advice(_ASK_RUN) if promised.maintains else advice(_ADD_MAINTAIN, promised.cluster)
+    return advice(ASK_RUN) if promised.maintains else advice(ADD_MAINTAIN, promised.cluster)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from backstay import errors
-from backstay.backups.agent import status as verdict
+from backstay.backups.agent import status_findings as verdict
 from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.status import ClusterStatus
 from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE

@@ -1,7 +1,7 @@
 """Whatever backstay.toml promises and a run could not keep is a trouble. It shows in `status` and the metrics, and causes alerts.
 
 The functions `of_...` find the troubles of one topic of `alerts` in the report of a run, or in the verdict after it. None means
-that the run has no news.
+that the run has no news. Each finding names its alert in its declaration, with a `Route`.
 """
 
 from __future__ import annotations
@@ -11,8 +11,14 @@ from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
+import backstay.backups.agent.scheduled_retention
+import backstay.backups.assessment.findings
+
+# A stored problem has only its code, so each finding with a route must be declared.
+import backstay.backups.companions.collect
+import backstay.backups.create.create
+import backstay.snapshot.stale_snapshot  # noqa: F401
 from backstay import errors
-from backstay.backups.agent import status as verdict
 from backstay.backups.agent.alerts import (
     BACKUPS,
     BREAKS,
@@ -24,65 +30,25 @@ from backstay.backups.agent.alerts import (
     Topic,
     open_problems,
 )
-from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem, Trouble
-from backstay.backups.agent.scheduled_retention import RETENTION_WAITS
 from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
-from backstay.backups.agent.status import (
-    HOST_SILENT,
-    REVOKE_SILENT,
-    RTO_BREACHED,
-    RUN_KILLED,
-    TROUBLE_OPEN,
-    UNIT_FAILED,
-    ClusterStatus,
-)
-from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE
-from backstay.backups.companions.collect import LACKS
-from backstay.backups.create.create import SLOT_MISSING
-from backstay.backups.plain.vanished_backups import POINTS_VANISHED
-from backstay.backups.retention.object_lock import NOT_LOCKED
+from backstay.backups.agent.status import ClusterStatus
+from backstay.backups.agent.status_findings import HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, UNIT_FAILED
 from backstay.backups.retention.sweep import DELETION_REFUSED
-from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
-from backstay.errors.findings import Finding, Severity
+from backstay.errors.findings import Alert, Finding, Severity, route_of
 from backstay.errors.suggest import OWN, advice, in_a_row, suggest
 from backstay.history.events import find_events
-from backstay.history.holds import HISTORY_BREAK
 from backstay.repository.notes.turns import Heartbeat
-from backstay.repository.record.entries import STALE
 from backstay.snapshot.verify import Level
 from backstay.text.values import span_text
 
 Problems = Iterator[Problem]
-_OF_RETENTION = frozenset(kind.code for kind in (DELETION_REFUSED, RETENTION_WAITS, POINTS_DISPUTED, POINTS_VANISHED))
-_OF_PROMISES = frozenset((SLOT_MISSING.code, NOT_LOCKED.code, STORE_EXPIRES_OBJECTS.code, *LACKS))
-"""Warnings about a backup that exists, but lacks something."""
 INTERRUPTED = "interrupted"
 """The code of a run that has ended during its maintenance."""
-_WITH_OWN_TOPIC = frozenset(
-    kind.code
-    for kind in (HISTORY_BREAK, TROUBLE_OPEN, verdict.ATTEMPT_FAILED, verdict.ARCHIVE_BEHIND, verdict.ARCHIVE_FAILING)
-)
-_URGENT = (BACKUP_UNREADABLE.code, STALE)
-"""An alert about a storage that fails does not explain these."""
-_OF_FAILED_CHECKS = (
-    verdict.COPY_TAMPERED,
-    verdict.DELETION_OVERDUE,
-    verdict.DRILL_FAILED,
-    verdict.DRILL_OVERDUE,
-    verdict.RTO_UNMEASURED,
-    verdict.VERIFICATION_FAILED,
-    verdict.VERIFICATION_OLD,
-)
-_EXPLAINED_BY = {
-    CHECKS: {kind.code for kind in _OF_FAILED_CHECKS},
-    MAINTENANCE: {kind.code for kind in _OF_FAILED_CHECKS},
-    PROMISES: {RTO_BREACHED.code, BACKUP_INCOMPLETE.code, *LACKS},
-    RETENTION: {POINTS_DISPUTED.code, verdict.DELETION_OVERDUE.code},
-}
-"""The troubles of the verdict that an open alert of another topic explains. One about failing backups explains all."""
+_ALERT_OF = {CHECKS: Alert.CHECKS, MAINTENANCE: Alert.CHECKS, PROMISES: Alert.PROMISES, RETENTION: Alert.RETENTION}
+"""The alerts that have news only after a backup or a check. Meanwhile, the verdict reports their findings."""
 
 
 def of_backups(report: AgentReport) -> Trouble | None:
@@ -108,7 +74,7 @@ def of_breaks(report: AgentReport) -> Trouble | None:
 
 def _of_breaks(checked: Mapping[str, Iterable[Finding]], copies: Iterable[str], now: datetime) -> Trouble:
     findings = {finding: copy for copy, own in checked.items() for finding in own}
-    breaks = (problem for problem in _with_events(findings, now) if problem.code == HISTORY_BREAK.code)
+    breaks = (problem for problem in _with_events(findings, now) if route_of(problem.code).alert is Alert.BREAKS)
     ended = (event for event in find_events(findings) if event.is_over and event.is_news(now))
     remarks = tuple(f"{event.sentence(now, with_names=False)}. {event.protection(now)}" for event in ended)
     return replace(Trouble.of(breaks, (name for name in copies if name not in checked)), remarks=remarks)
@@ -141,9 +107,7 @@ def of_promises(report: AgentReport, promised: Promised) -> Trouble | None:
 
 
 def _broken_promises(findings: Iterable[Finding]) -> Iterable[Finding]:
-    return dict.fromkeys(
-        found for found in findings if found.code in _OF_PROMISES and found.severity is Severity.WARNING
-    )
+    return dict.fromkeys(found for found in _routed_to(Alert.PROMISES, findings) if found.severity is Severity.WARNING)
 
 
 def _slow_restore(seconds: float | None, promised: Promised) -> Iterator[Finding]:
@@ -170,7 +134,7 @@ def of_retention(report: AgentReport) -> Trouble | None:
     """Why expired backups stay, and backups that leave although they should stay."""
 
     def problems(outcome: CopyOutcome) -> Problems:
-        yield from _finding_problems(outcome.name, (found for found in outcome.findings if found.code in _OF_RETENTION))
+        yield from _finding_problems(outcome.name, _routed_to(Alert.RETENTION, outcome.findings))
         yield from _error_problems(outcome.name, outcome.maintenance.delete_failure if outcome.maintenance else None)
 
     return _of_copies(report, problems, lambda outcome: outcome.check is not None)
@@ -222,14 +186,17 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]
 
 def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Collection[str]) -> Trouble:
     """The troubles of the verdict that no other alert covers. Those whose keys are in `told` stay until they end."""
-    is_failing = BACKUPS in open_topics or any(found.code == verdict.ATTEMPT_FAILED.code for found in status.findings)
-    explained = {code for topic in open_topics for code in _EXPLAINED_BY.get(topic, ())}
-    return Trouble.of(
-        problem
-        for problem in problems_of(status)
-        if problem.code not in _WITH_OWN_TOPIC
-        and (problem.key in told or problem.code in _URGENT or not (is_failing or problem.code in explained))
-    )
+    is_failing = BACKUPS in open_topics or any(_routed_to(Alert.BACKUPS, status.findings))
+    open_alerts = {_ALERT_OF.get(topic) for topic in open_topics}
+
+    def is_reported(problem: Problem) -> bool:
+        route = route_of(problem.code)
+        if route.alert not in (Alert.VERDICT, *_ALERT_OF.values()):
+            return False
+        is_explained = is_failing or not open_alerts.isdisjoint(route.explained_by)
+        return problem.key in told or route.is_urgent or not is_explained
+
+    return Trouble.of(filter(is_reported, problems_of(status)))
 
 
 def of_held_breaks(status: ClusterStatus) -> Trouble:
@@ -261,24 +228,19 @@ def host_problems(
 
     `source_problem` is the code with which the last reading of etcd has failed; the verdict has that as a failed attempt.
     """
-    in_storages = (*LACKS, RTO_BREACHED.code, POINTS_DISPUTED.code)
-    of_runs = (
-        RUN_KILLED.code,
-        UNIT_FAILED.code,
-        DELETION_REFUSED.code,
-        *_OF_PROMISES,
-        *(() if is_running else (INTERRUPTED,)),
-    )
+    of_runs = (RUN_KILLED.code, UNIT_FAILED.code, DELETION_REFUSED.code, *(() if is_running else (INTERRUPTED,)))
+
+    def is_unrecorded(own: Problem) -> bool:
+        """A repository records the results of its checks, but not what has hindered them."""
+        is_promise = route_of(own.code).alert is Alert.PROMISES
+        return is_promise or own.code in errors.catalogue() or own.code in of_runs or own.copy in plain_copies
+
     problems = [
         *open_problems(state, cluster, (PROMISES, RETENTION, HOSTS)),
         *(own for own in open_problems(state, cluster, (BACKUPS,)) if not own.copy and own.code != source_problem),
-        *(
-            own
-            for own in open_problems(state, cluster, (CHECKS, MAINTENANCE))
-            if own.code in errors.catalogue() or own.code in of_runs or own.copy in plain_copies
-        ),
+        *filter(is_unrecorded, open_problems(state, cluster, (CHECKS, MAINTENANCE))),
     ]
-    return tuple(own for own in problems if own.code not in in_storages and not _is_damage(own.code))
+    return tuple(own for own in problems if not route_of(own.code).is_in_storage and not _is_damage(own.code))
 
 
 def _is_damage(code: str) -> bool:
@@ -301,6 +263,10 @@ def _error_problems(copy: str, problem: errors.BackstayError | None) -> Problems
 
 def _finding_problems(copy: str, findings: Iterable[Finding]) -> Problems:
     return (Problem.of_finding(finding, copy) for finding in findings)
+
+
+def _routed_to(alert: Alert, findings: Iterable[Finding]) -> Iterator[Finding]:
+    return (finding for finding in findings if route_of(finding.code).alert is alert)
 
 
 def _errors(findings: Iterable[Finding]) -> Iterator[Finding]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.formats.assessment import Answer, Assessment
 from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
@@ -16,12 +16,14 @@ BACKUP_UNREADABLE = declare(
     "An API server could not read all values of the backup with the EncryptionConfiguration that the backup has, or the backup "
     "has none. A running API server may still have the key in its memory. The last readable backup does not expire.",
     f"do not restart the API servers; {_ASK_RUN}",
+    Route(is_urgent=True),
 )
 BACKUP_INCOMPLETE = declare(
     "backup-incomplete",
     Severity.WARNING,
     "The backup lacks a file that the control plane needs on a new machine.",
     _ASK_RUN,
+    Route(explained_by=(Alert.PROMISES,)),
 )
 KEYS_CHANGED = declare(
     "keys-changed",

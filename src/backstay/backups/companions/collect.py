@@ -18,7 +18,7 @@ from backstay import errors
 from backstay.backups.companions.paths import ENCRYPTION, LAYOUTS, OTHER
 from backstay.backups.companions.places import Place, needed_kinds, places_of
 from backstay.backups.companions.usable import is_truncated
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.repository.points.companions import LARGEST_FILE, Companion, CompanionFile, CompanionSet
 
@@ -29,6 +29,7 @@ COMPANION_LEFT_OUT = declare(
     "if the file is unreadable, allow the user who runs the backup to read it. If the file is too large, save a copy yourself. "
     "If backstay runs in a pod that does not mount the file, add the file's path to `companions` in backstay.toml; then "
     "repeat the `deploy` command that generated the manifests, and apply the new manifests",
+    Route(Alert.PROMISES, explained_by=(Alert.PROMISES,), is_in_storage=True),
 )
 LAYOUT_INCOMPLETE = declare(
     "companions-incomplete",
@@ -36,6 +37,7 @@ LAYOUT_INCOMPLETE = declare(
     "This host lacks files that a restore of the control plane needs, such as certificates, manifests or tokens.",
     "run the backup on a control-plane node (in a container, mount the directories of the host); or correct the kind of "
     f"installation in --with-companions, or in `companions` in backstay.toml. The kinds are {', '.join(LAYOUTS)}",
+    Route(Alert.PROMISES, explained_by=(Alert.PROMISES,), is_in_storage=True),
 )
 COMPANION_NOT_MOUNTED = declare(
     "companion-not-mounted",
@@ -44,8 +46,6 @@ COMPANION_NOT_MOUNTED = declare(
     "API server can be restored without it.",
     "to store it too, add its path to `companions`, and deploy again",
 )
-LACKS = (COMPANION_LEFT_OUT.code, LAYOUT_INCOMPLETE.code)
-"""The codes of the warnings of this module."""
 
 MOST_FILES = 2000
 MOST_BYTES = 64 << 20

@@ -34,7 +34,7 @@ from backstay.durable import LocalDisk, require_room
 from backstay.durable.nameless_file import spare_memory
 from backstay.durable.room import MOVE_SCRATCH
 from backstay.errors import FormatError
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Buffer, Leaf
@@ -81,6 +81,7 @@ SLOT_MISSING = declare(
     "the repository can decrypt it.",
     "repair the connection from this host to the key service; then run `backstay recipient rewrap REPO --identity FILE`, so that "
     "the key service can decrypt existing backups too",
+    Route(Alert.PROMISES),
 )
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.history.last_backups import LastBackups
 
 POINTS_VANISHED = declare(
@@ -13,6 +13,7 @@ POINTS_VANISHED = declare(
     "The repository has far fewer backups than when backstay last ran on this host.",
     "if nobody has shortened the retention, somebody may be deleting backups: run `backstay list REPO --expired` "
     "and `backstay check REPO` at once",
+    Route(Alert.RETENTION),
 )
 
 

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs.interface import Answer, BlobStore
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.history.retained import uncompared_points
 from backstay.policy.retention.lock_expiry import HOLD_LOCK, MARGIN, lock_until, renewed_lock
 from backstay.policy.retention.policy import EXTRA_KEPT, Policy
@@ -33,6 +33,7 @@ NOT_LOCKED = declare(
     "backstay.toml requires that the storage protects backups against deletion (object lock), but backstay could not lock them.",
     "turn on Object Lock for the S3 bucket. Or remove `lock` from backstay.toml, and protect the backups in another way "
     "(docs/reference/storages.md)",
+    Route(Alert.PROMISES),
 )
 
 LEAST_LEFT = 0.25

@@ -8,7 +8,8 @@ from datetime import timedelta
 from backstay import errors
 from backstay.backups.agent.alert_receivers import NO_ALERT
 from backstay.backups.agent.destination import Verified
-from backstay.backups.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
+from backstay.backups.agent.status import ClusterStatus, CopyStatus
+from backstay.backups.agent.status_findings import ATTEMPT_FAILED
 from backstay.backups.agent.status_summary import (
     beside_backups,
     has_outage,

@@ -7,7 +7,8 @@ from dataclasses import replace
 from datetime import timedelta
 
 from backstay.backups.agent.repository_state import is_in_future
-from backstay.backups.agent.status import ATTEMPT_FAILED, future_finding
+from backstay.backups.agent.status import future_finding
+from backstay.backups.agent.status_findings import ATTEMPT_FAILED
 from backstay.doctor.facts import EarlierHistory, Facts
 from backstay.doctor.rule import check
 from backstay.errors.findings import Finding, Severity, declare

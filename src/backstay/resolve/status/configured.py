@@ -22,7 +22,8 @@ from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.agent.status import RUN_KILLED, ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
+from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
+from backstay.backups.agent.status_findings import RUN_KILLED
 from backstay.backups.agent.troubles import host_problems
 from backstay.backups.agent.undelivered_alerts import read_undelivered
 from backstay.backups.archive.status_files import present_problems
@@ -201,5 +202,11 @@ def copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_pr
         return CopyStatus(
             name=copy.name, form=copy.form.value, location=copy.location, place=copy.place, state=None, failure=answer
         )
-    state = replace(answer, archive_problem=archive_problem)
-    return CopyStatus(name=copy.name, form=copy.form.value, location=copy.location, place=copy.place, state=state)
+    return CopyStatus(
+        name=copy.name,
+        form=copy.form.value,
+        location=copy.location,
+        place=copy.place,
+        state=answer,
+        archive_problem=archive_problem,
+    )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from backstay.backups.agent.plain_state import plain_state
+from backstay.backups.agent.plain_state import plain_breaks, plain_state
 from backstay.backups.agent.status import ClusterStatus, judge
 from backstay.backups.plain.destination import Destination, examine
 from backstay.backups.plain.origin import Origin
@@ -34,7 +34,13 @@ def read_plain_status(location: str, cluster: str, access: Access) -> list[Clust
         for name in sorted(name for name in origins if name and cluster in ("", name)):
             host = LastBackups(access.state_directory, name, store.location, LocalDisk())
             state = plain_state(
-                destination, holdings, location, origins[name], host, now, max_key_loss_of(configured, name)
+                holdings,
+                location,
+                origins[name],
+                now,
+                breaks=plain_breaks(destination, location, origins[name], host),
+                remembered=host.read(),
+                max_key_loss=max_key_loss_of(configured, name),
             )
             found.append(judge(name, None, [replace(unconfigured_copy(location, state), form="plain")], now))
     return found

@@ -7,7 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent.status import COPY_UNREACHABLE, ClusterStatus, judge
+from backstay.backups.agent.status import ClusterStatus, judge
+from backstay.backups.agent.status_findings import COPY_UNREACHABLE
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
 from backstay.history.last_backups import LastBackup

@@ -15,10 +15,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.backups.agent.copy_state import build_state
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.report import Report, make_report, with_recorded_troubles
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.agent.repository_state import copy_state_of, read_heads
+from backstay.backups.agent.repository_state import latest_of, read_heads
 from backstay.backups.agent.status import judge
 from backstay.backups.create.host_state import WriterState
 from backstay.blobs.wrappers.cache import ListingCacheStore
@@ -143,11 +144,11 @@ def _own_record(repository: Repository, record: Record, state: WriterState, clus
 
 def _glance(repository: Repository, cluster: str, record: Record, now: datetime) -> CopyState:
     """The state by the newest backups alone. If the last one is dated in the future, the record has the time of an earlier one."""
-    state = copy_state_of(read_heads(repository, now, cluster).newest, (), now)
+    latest = latest_of(read_heads(repository, now, cluster).newest, (), now)
     own = (entry.time for entry in record.entries if entry.kind is Kind.BACKUP and entry.subject and entry.time <= now)
-    return replace(
-        state, newest=state.newest or (max(own, default=None) if state.future else None), recent=record.entries
-    )
+    if latest.newest is None and latest.future:
+        latest = latest._replace(newest=max(own, default=None))
+    return build_state(latest, losses=None, contents=None, upkeep=None, recent=record.entries)
 
 
 def _is_expensive(repository: Repository) -> bool:

@@ -6,13 +6,13 @@ from collections.abc import Iterable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.report import Report, make_report
 from backstay.backups.agent.report_summary import incidents_text, objectives
 from backstay.backups.agent.status import judge
 from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble, RepositoryRpo
 from backstay.repository.record.segments import Record
 from backstay.resolve.status.repository import unconfigured_copy
+from tests.support.backups.copy_states import sample_state
 
 BEGIN, DAY, RPO = datetime(2026, 9, 1, 2, tzinfo=UTC), timedelta(days=1), timedelta(hours=25)
 PROMISE = Promise(
@@ -40,7 +40,7 @@ def report_of(near: list[Entry], far: list[Entry] | None = None, *, since: float
     """At noon of day 9."""
     records = {"near": near, "far": near if far is None else far}
     newest = {name: max(own.time for own in entries if own.kind is Kind.BACKUP) for name, entries in records.items()}
-    copies = [unconfigured_copy(name, CopyState("", time, None, None)) for name, time in newest.items()]
+    copies = [unconfigured_copy(name, sample_state("", time, None, None)) for name, time in newest.items()]
     status = judge("prod", None, copies, BEGIN + 9.4 * DAY)
     return make_report(status, {name: Record(tuple(own)) for name, own in records.items()}, BEGIN + since * DAY)
 

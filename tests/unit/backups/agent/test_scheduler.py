@@ -34,6 +34,7 @@ from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock
+from tests.support.backups.copy_states import sample_state
 from tests.support.backups.snapshot_saves import content_of
 from tests.support.backups.workers import SequentialWorkers
 from tests.support.etcd.fake_member import FakeMember
@@ -72,7 +73,7 @@ class FakeCopy:
         return self.caring()
 
     def state(self, now: datetime) -> CopyState:
-        return CopyState("point", self.newest(now), None, None)
+        return sample_state("point", self.newest(now), None, None)
 
 
 def fails(kind: errors.ErrorKind) -> Callable[[], None]:

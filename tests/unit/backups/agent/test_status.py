@@ -14,13 +14,14 @@ from backstay.backups.agent.status import ClusterStatus, CopyStatus, judge
 from backstay.errors import ExitStatus
 from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.tiers import BUILT_IN
+from tests.support.backups.copy_states import sample_state
 
 NOW = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)
 PROMISE = promised("prod", "fra", BUILT_IN["critical"])
 VERIFIED = Verified("a-1", "intact", NOW - 60 * MINUTE, "backstay 1")
 REBUILT = Verified("a-1", "rebuilt", NOW - 60 * MINUTE, "backstay 1", 40.0)
-GOOD = CopyState("a-9", NOW - 3 * MINUTE, VERIFIED, REBUILT)
+GOOD = sample_state("a-9", NOW - 3 * MINUTE, VERIFIED, REBUILT)
 PLACES = {
     "near": CopyStorage("storage", "fra", object_store=False, plain=False),
     "far": CopyStorage("s3", "ams", object_store=True, plain=False),
@@ -108,7 +109,7 @@ def test_two_copies_that_are_up_to_date_are_healthy_and_the_rest_is_advice() -> 
 
 
 def test_status_without_backups_and_without_an_agent() -> None:
-    nothing = CopyState("", None, None, None)
+    nothing = sample_state("", None, None, None)
     empty = status_of(near=nothing, far=nothing, files=nothing)
     assert "nothing-saved" in codes(empty)
     assert (empty.exit_status, empty.lost_now) == (ExitStatus.NOT_RESTORABLE, None)

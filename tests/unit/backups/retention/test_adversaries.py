@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.backups.agent.destination import CheckResult, CopyState, with_vanished_finding
+from backstay.backups.agent.destination import CheckResult, with_vanished_finding
 from backstay.backups.agent.status import CopyStatus, judge
 from backstay.backups.retention.policy_check import disputed_points
 from backstay.blobs.interface import Content
@@ -18,6 +18,7 @@ from backstay.policy.retention.policy import Policy, Rule
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import open_repository
+from tests.support.backups.copy_states import sample_state
 from tests.support.backups.forged_commits import Forger
 from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import CANARY, SampleRepository, small_history
@@ -81,7 +82,7 @@ def test_backups_marked_by_a_thief_are_reported_by_status_metrics_and_runs(tmp_p
     disputed = disputed_points(repository, read_catalogue(repository), [], MONTH, repo.now, cluster="prod")
     assert len(disputed) == 3
     nowhere = CopyStorage("", "", object_store=False, plain=False)
-    look = CopyState("", repo.now, None, None, points=0, disputed=len(disputed))
+    look = sample_state("", repo.now, None, None, points=0, disputed=len(disputed))
     standing = judge("prod", None, [CopyStatus("near", "repository", "/srv", nowhere, look)], repo.now)
     assert [each.code for each in standing.findings] == ["points-disputed"]
     assert standing.exit_status is ExitStatus.WARNINGS

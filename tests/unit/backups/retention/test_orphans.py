@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.backups.agent.repository_state import copy_state_of
+from backstay.backups.agent.repository_state import latest_of
 from backstay.backups.retention.sweep import sweep
 from backstay.repository.notes.verification_results import LEVELS, Fact, PointFact, put_fact, read_facts
 from tests.support.backups.maintained_repository import MaintainedRepository
@@ -39,7 +39,7 @@ def test_a_failure_stands_until_the_check_that_failed_has_passed(seed: int, tmp_
         sweep(repo.opened(readable=False), repo.writer, clock=repo.clock)
         facts = read_facts(repo.repository())
         for point in points:
-            assert (copy_state_of([point], facts, repo.now).failed is not None) == (point.id in failed_check)
+            assert (latest_of([point], facts, repo.now).failed is not None) == (point.id in failed_check)
     assert len(facts) < 30, "old results are deleted"
 
 
@@ -50,5 +50,5 @@ def test_a_failure_ends_with_the_deletion_of_its_backup(tmp_path: Path) -> None:
     cluster.put(b"key", b"value")
     new = repo.back_up(cluster).manifest
     facts = [Fact(repo.now, "test", (PointFact(old.lineage, old.sequence, "listed", "intact"),))]
-    assert copy_state_of([old, new], facts, repo.now).failed.point == old.id
-    assert copy_state_of([new], facts, repo.now).failed is None
+    assert latest_of([old, new], facts, repo.now).failed.point == old.id
+    assert latest_of([new], facts, repo.now).failed is None

@@ -46,7 +46,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.backups.agent.destination",
     "backstay.backups.agent.plain_destination",
     "backstay.backups.plain.vanished_backups",
-    "backstay.backups.agent.status",
+    "backstay.backups.agent.status_findings",
     "backstay.backups.assessment.findings",
     "backstay.snapshot.stale_snapshot",
     "backstay.backups.retention.object_lock",

@@ -1,0 +1,94 @@
+"""Builds the `CopyState` of every kind of copy, with and without backstay.toml. A new field gets its value here."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import NamedTuple
+
+from backstay.backups.agent.destination import CopyState, Verified
+from backstay.errors.findings import Finding
+from backstay.formats.assessment import Assessment
+from backstay.repository.archive.timeline import Timeline
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.verification_results import Fact, newest_by_point
+from backstay.repository.points.name_conflicts import conflicting_clusters
+from backstay.repository.points.store_keys import newest_store_keys
+from backstay.repository.record.entries import Entry
+from backstay.repository.repository import Repository
+
+
+class Latest(NamedTuple):
+    """The newest backup of a copy, and the last results of its checks. `CopyState` explains the fields."""
+
+    point: str
+    newest: datetime | None
+    last_written: str
+    assessment: Assessment
+    future: tuple[tuple[str, datetime], ...]
+    verified: Verified | None
+    rebuilt: Verified | None
+    failed: Verified | None
+    failed_drill: Verified | None
+
+
+class Losses(NamedTuple):
+    """The backups that are damaged, or that stay because etcd may have lost data."""
+
+    damaged: tuple[str, ...]
+    breaks: tuple[Finding, ...]
+    gaps: tuple[Finding, ...]
+    left_behind: tuple[tuple[str, str], ...]
+
+
+class Contents(NamedTuple):
+    """The `points` of one cluster in an open repository, oldest first, and the recorded verifications."""
+
+    repository: Repository
+    points: Sequence[Manifest]
+    facts: Sequence[Fact]
+
+
+class Upkeep(NamedTuple):
+    """What is reported only about a repository of backstay.toml: how its policy is applied, and whether its key still works."""
+
+    disputed: int
+    overdue: int
+    is_encrypted: bool
+    key_used: datetime | None
+
+
+def build_state(
+    latest: Latest, *, losses: Losses | None, contents: Contents | None, upkeep: Upkeep | None, recent: Sequence[Entry]
+) -> CopyState:
+    """A part is None if the copy has no such facts, or if they were not read. Raises the errors of the storage."""
+    points = contents.points if contents else ()
+    levels = {name: fact.level for name, (_, fact) in newest_by_point(contents.facts).items()} if contents else {}
+    archive_end = Timeline(contents.repository, points).archive_end() if contents else None
+    return CopyState(
+        point=latest.point,
+        newest=latest.newest,
+        last_written=latest.last_written,
+        assessment=latest.assessment,
+        future=latest.future,
+        verified=latest.verified,
+        rebuilt=latest.rebuilt,
+        failed=latest.failed,
+        failed_drill=latest.failed_drill,
+        damaged=losses.damaged if losses else (),
+        breaks=losses.breaks if losses else (),
+        gaps=losses.gaps if losses else (),
+        left_behind=losses.left_behind if losses else (),
+        points=len(points) if contents else None,
+        oldest=min((point.time for point in points), default=None),
+        listed=tuple((point.id, point.time, levels.get(point.id, "")) for point in points),
+        name_conflict=conflicting_clusters(contents.repository, points) if contents else "",
+        store_keys=newest_store_keys(contents.repository, points) if contents else (),
+        archived=archive_end.time if archive_end else None,
+        archive_gap=archive_end.problem if archive_end else "",
+        disputed=upkeep.disputed if upkeep else 0,
+        overdue=upkeep.overdue if upkeep else 0,
+        is_encrypted=upkeep.is_encrypted if upkeep else False,
+        key_used=upkeep.key_used if upkeep else None,
+        recent=tuple(recent),
+    )

@@ -1,0 +1,24 @@
+"""States of copies for the tests of those who judge and show them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from backstay.backups.agent.copy_state import Latest, build_state
+from backstay.backups.agent.destination import CopyState, Verified
+from backstay.formats.assessment import NOT_ASSESSED
+
+
+def sample_state(
+    point: str,
+    newest: datetime | None,
+    verified: Verified | None,
+    rebuilt: Verified | None,
+    failed: Verified | None = None,
+    **fields: Any,
+) -> CopyState:
+    """A copy about which nothing else is known."""
+    latest = Latest(point, newest, "", NOT_ASSESSED, (), verified, rebuilt, failed, None)
+    return replace(build_state(latest, losses=None, contents=None, upkeep=None, recent=()), **fields)
