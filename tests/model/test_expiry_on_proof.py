@@ -1,4 +1,4 @@
-"""Years of backups on the pure rules: the comparison, the check of a host's memory, the proof, the chain, and the policy.
+"""Years of backups through the real `BreakCheck`, the proof, the chain, and the policy. Only the storages are in memory.
 
 Ordinary life must raise no alarm: Pods, Jobs and custom objects come and go, hosts and repositories are away, backstay is upgraded,
 nodes are replaced, old files are imported. Deleted keys are restored, all or some of them.
@@ -11,26 +11,32 @@ from __future__ import annotations
 import copy
 import random
 from array import array
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 import pytest
 
+from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import Comparison, Outcome, series_of
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord
-from backstay.history.breaks import find_break, is_released_by_recovery, revert_break
-from backstay.history.chain import Measures, before_gaps, has_witness, sign_of_loss
-from backstay.history.deletions import KEPT_AFTER_RESTORE, FollowedDeletion, count_missing, find_deletion
+from backstay.history.break_check import BreakCheck
+from backstay.history.breaks import Break
+from backstay.history.chain import Measures, before_gaps, sign_of_loss
+from backstay.history.deletions import KEPT_AFTER_RESTORE, FollowedDeletion
 from backstay.history.fingerprint import Fingerprint, KeyTable, key_hash
+from backstay.history.holds import KeysBack
 from backstay.history.key_loss import KeyCount
-from backstay.history.last_backups import LastBackup, Memory, check_memory
-from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
+from backstay.history.last_backups import LastBackup, LastBackups, Memory
+from backstay.history.ledger import BreakHold, Compared, KnownBreaks, LastCopy, ReleaseReason
+from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.policy.retention.decide import UNCOMPARED, Kept, decide
 from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import DAY, Count, Policy
 from backstay.repository.format_1 import decode_salt, encode_salt
+from backstay.repository.lineage.lineage_ids import lineage_of, sequence_of
 from backstay.repository.lineage.public_facts import PublicFacts
 from backstay.repository.points.source import RecordIndex
 from tests.support.harness.sampling import few
@@ -89,24 +95,145 @@ def as_remembered_by(release: str, state: Fingerprint) -> Fingerprint:
     return replace(state, keys=replace(state.keys, resources=None))
 
 
+class Deletions(dict[str, FollowedDeletion]):
+    """`DeletionFiles` in memory."""
+
+    read = dict.get
+
+    def write(self, followed: FollowedDeletion) -> None:
+        self[followed.deletion.backup] = followed
+
+    def keep_only(self, backups: Collection[str]) -> None:
+        for name in self.keys() - set(backups):
+            del self[name]
+
+
 @dataclass
-class Host:
+class Host(LastBackups):
+    """A host whose files are in memory. It is away until it `returns`."""
+
     signer: str
+    older: tuple[LastBackup, ...] = ()
     last: LastBackup | None = None
     pending: LastBackup | None = None
     returns: datetime | None = None
-    deletions: tuple[FollowedDeletion, ...] = ()
+    deletions: Deletions = field(default_factory=Deletions)
+
+    def __copy__(self) -> Host:
+        return replace(self, deletions=Deletions(self.deletions))
+
+    def read(self) -> list[LastBackup]:
+        return [*self.older, self.last] if self.last else []
+
+    def begin(self, backup: LastBackup) -> None:
+        self.pending = backup
+
+    def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
+        self.older = tuple(older for older in self.read() if older is not continued)[-7:]
+        self.last, self.pending = backup, None
+
+    def counts_elsewhere(self, state: Fingerprint, since: datetime) -> Iterator[KeyCount]:
+        return iter(())
+
+    def _pending(self) -> LastBackup | None:
+        return self.pending
 
 
 @dataclass
 class Hold:
     points: set[str]
     stored: datetime
+    kind: BreakKind
     is_released: bool = False
-    is_deletion: bool = False
     is_quiet: bool = False
     cleared: set[str] = field(default_factory=set)
     kept_until: datetime | None = None
+
+
+@dataclass
+class WorldLedger:
+    """The `Ledger` and the `DeletionHolds` of the world's repository, for the host with the key `signer`."""
+
+    world: World
+    signer: str
+    holds_first = False
+
+    def backups(self) -> list[StoredBackup]:
+        return self.world.manifests
+
+    def own_backups_since(self, known: Sequence[LastBackup]) -> list[StoredBackup]:
+        since = sequence_of(known[0].id) if known[0].id else 0
+        return [backup for backup in self.world.manifests[since:] if backup.signer == self.signer]
+
+    def backup_before(self, new: LastBackup) -> StoredBackup | None:
+        existing = (self.world.manifests[sequence_of(name) - 1] for name in self.world.existing if name != new.id)
+        return max((one for one in existing if one.signer == self.signer), key=lambda one: one.time, default=None)
+
+    def last_copies(self, found: Compared) -> list[LastCopy]:
+        between = range(sequence_of(found.previous) + 1, sequence_of(found.new.id))
+        own = (name for name in self.uncompared() if lineage_of(name) == lineage_of(found.previous))
+        return [
+            LastCopy(found.previous, False),
+            *(LastCopy(name, True) for name in own if sequence_of(name) in between),
+        ]
+
+    def measures(self, backup: StoredBackup) -> Measures:
+        return self.world.measures[backup.id]
+
+    def counts_since(self, time: datetime) -> Iterator[KeyCount]:
+        return (count for count in self.world.counts if time < count.time < self.world.now)
+
+    def lineage_of(self, name: str) -> str:
+        return lineage_of(name)
+
+    def id_of(self, name: str) -> str:
+        return name
+
+    def is_new_host(self, found: Compared, name: str) -> bool:
+        return not found.memory.remembered
+
+    def known_breaks(self) -> KnownBreaks:
+        return KnownBreaks(
+            backups=self.world.manifests,
+            ever_held={point for hold in self.world.holds for point in hold.points},
+            still_held={point for hold in self.open_holds() for point in hold.backups},
+        )
+
+    def open_holds(self) -> list[BreakHold]:
+        return [
+            BreakHold(str(number), sorted(hold.points, key=sequence_of), hold.kind, hold.kind.is_suspicion)
+            for number, hold in enumerate(self.world.holds)
+            if not hold.is_released
+        ]
+
+    def accepted(self) -> set[str]:
+        return {point for hold in self.world.holds if hold.is_released for point in hold.points}
+
+    def uncompared(self) -> list[str]:
+        return sorted(self.world.waiting())
+
+    def hold(self, names: Sequence[str], broken: Break, found: Compared) -> None:
+        self.world.holds.append(Hold(set(names), found.new.time, broken.kind))
+        self.world.alerts += 1
+
+    def end_by_recovery(self, hold: BreakHold, recovery: RecoveryRecord) -> None:
+        self.world.holds[int(hold.id)].is_released = True
+
+    def release(self, names: Sequence[str], reason: ReleaseReason, later: LastBackup) -> None:
+        self.world.released.update(names)
+
+    def deletion_holds(self) -> WorldLedger:
+        return self
+
+    def held_backups(self) -> dict[str, Sequence[str]]:
+        return {hold.id: hold.backups for hold in self.open_holds() if hold.kind.is_deletion}
+
+    def record(self, deletion: str, back: KeysBack, new: LastBackup) -> None:
+        hold = self.world.holds[int(deletion)]
+        hold.is_quiet |= bool(back.mostly)
+        hold.cleared.update(back.wholly)
+        if hold.cleared >= hold.points:
+            hold.is_released, hold.kept_until = True, new.time + KEPT_AFTER_RESTORE
 
 
 class World:
@@ -146,13 +273,7 @@ class World:
         return uncompared(self.manifests, Releases(accepted, self.released), self.lost)
 
     def recall(self, host: Host) -> Memory:
-        since = _sequence(host.last.id) if host.last else 0
-        own = (backup for backup in self.manifests[since:] if backup.signer == host.signer)
-        memory = check_memory([host.last] if host.last else [], host.pending, own)
-        if memory.interrupted is None:
-            return memory
-        self.finish(host, memory.interrupted, memory.later.comparison)
-        return Memory([memory.interrupted])
+        return host.recall(WorldLedger(self, host.signer).own_backups_since)
 
     def back_up(self, killed: str) -> None:
         self.turn += 1
@@ -160,40 +281,28 @@ class World:
         state = self.etcd.fingerprint()
         if not hosts:
             return
-        counts, self.counts = self.counts, [*self.counts[-60:], KeyCount(self.now, state.counted_keys)]
+        self.counts = [*self.counts[-60:], KeyCount(self.now, state.counted_keys)]
         if self.repository_returns > self.now:
             return
         host = self.chance.choice(hosts) if self.set_up == "cronjob" else hosts[self.turn % len(hosts)]
         if self.set_up == "no state":
             host = Host(host.signer)
-        memory = self.recall(host)
-        previous, broken = "", None
-        lineage = self.newest.partition("-")[0] or self.new_lineage()
-        if memory.remembered:
-            last = memory.remembered[-1]
-            between = (count for count in counts if count.time > last.time)
-            previous, broken = last.id, find_break(state, last.state, last.id, 0.5, between)
-            lineage = self.new_lineage() if broken and broken.has_left_history else last.id.partition("-")[0]
-        if memory.forgotten is not None:
-            previous = memory.forgotten.id
-            broken = revert_break(state, previous, previous, 0.5)
-        found = memory.comparison(previous, is_break=broken is not None, seed=str(self.now))
-        host.pending = LastBackup(
-            id="",
-            name="",
-            cluster="",
-            location="",
-            time=self.now,
-            members=(),
-            state=state,
-            series=found.series,
-            number=found.number,
-        )
+        self.newest = self.run(host, state, self.now, killed) or self.newest
+
+    def run(self, host: Host, state: Fingerprint, time: datetime, killed: str = "") -> str:
+        """Returns the id of the new backup, if there is one."""
+        check = BreakCheck(WorldLedger(self, host.signer), host, 0.5)
+        new = LastBackup(id="", name="", cluster="", location="", time=time, members=tuple(self.members), state=state)
+        found = check.begin(new, seed=str(time), may_be_ahead=lambda _: False)
         if killed == "before the commit":
-            return
-        self.newest = self.commit(lineage, host.signer, self.now, found, state)
+            return ""
+        lineage = lineage_of(found.last.id if found.last else self.newest)
+        if not lineage or found.has_left_history or state.recoveries:
+            lineage = self.new_lineage()
+        name = self.commit(lineage, host.signer, time, found.comparison, state)
         if not killed:
-            self.finish(host, replace(host.pending, id=self.newest), found)
+            check.finish(found, name, time)
+        return name
 
     def commit(self, lineage: str, signer: str, time: datetime, found: Comparison, state: Fingerprint) -> str:
         name = f"{lineage}-{len(self.manifests) + 1}"
@@ -201,41 +310,6 @@ class World:
         self.manifests.append(StoredBackup(name, lineage, signer, time, stored))
         self.existing[name], self.measures[name] = state, Measures(keys=state.counted_keys)
         return name
-
-    def finish(self, host: Host, new: LastBackup, found: Comparison) -> None:
-        self.hold_before_break(host, new, found)
-        self.settle_deletions(host, new)
-        host.last, host.pending = new, None
-
-    def settle_deletions(self, host: Host, new: LastBackup) -> None:
-        followed = {each.deletion.backup: each for each in host.deletions}
-        for hold in (hold for hold in self.holds if hold.is_deletion and not hold.is_released):
-            if (last := host.last) and last.id in hold.points - followed.keys():
-                is_first = last.id == min(hold.points, key=_sequence)
-                followed[last.id] = find_deletion(last.id, last.state.keys, new.state.keys, is_reported=is_first)
-            for name in hold.points & followed.keys():
-                deletion = count_missing(followed[name], new.state.keys, self.now).deletion
-                hold.is_quiet |= deletion.restored is not None
-                hold.cleared.update(() if deletion.missing else (name,))
-            if hold.cleared >= hold.points:
-                hold.is_released, hold.kept_until = True, self.now + KEPT_AFTER_RESTORE
-        host.deletions = tuple(followed.values())
-
-    def hold_before_break(self, host: Host, new: LastBackup, found: Comparison) -> None:
-        if found.outcome not in (Outcome.BREAK, Outcome.REVERTED):
-            return
-        if found.outcome is Outcome.REVERTED and has_witness(self.manifests, found.other, self.members):
-            return
-        held = {point for hold in self.holds for point in hold.points}
-        if found.other in (held if found.outcome is Outcome.REVERTED else before_breaks(self.manifests, held)):
-            return
-        lineage, first, last = found.other.partition("-")[0], _sequence(found.other), _sequence(new.id)
-        later = {name for name in self.waiting() if name.startswith(lineage) and first < _sequence(name) < last}
-        broken = (
-            find_break(new.state, host.last.state, "", 0.5) if found.outcome is Outcome.BREAK and host.last else None
-        )
-        self.holds.append(Hold({found.other, *later}, new.time, is_deletion=bool(broken and broken.kind.is_deletion)))
-        self.alerts += 1
 
     def prune(self) -> None:
         waiting = self.waiting()
@@ -320,11 +394,7 @@ class World:
         record = RecoveryRecord.of(self.existing, member="spare", source_revision=1, raised_to=10**9, keys=0)
         record = replace(record, given_up=tuple(self.existing.keys() - {source}))
         state = replace(self.existing[source], recoveries=(record,))
-        self.released.update(
-            name for name in self.waiting() if is_released_by_recovery(state, name, 0.5, is_new_host=True)
-        )
-        found = Comparison(Outcome.NOT_COMPARED, "", series_of(f"spare {self.now}"), 1)
-        self.commit(self.new_lineage(), f"spare {self.now}", self.now - DAY / 2, found, state)
+        self.run(Host(f"spare {self.now}"), state, self.now - DAY / 2)
         self.gone += 1
 
     def rename_cluster(self) -> None:
@@ -345,7 +415,7 @@ class World:
             if self.newest in self.existing:
                 state = self.existing[self.newest]
                 host.last = LastBackup(
-                    id=self.newest, name="", cluster="", location="", time=self.now, members=(), state=state
+                    id=self.newest, name=self.newest, cluster="", location="", time=self.now, members=(), state=state
                 )
 
     def lose_host(self) -> None:
@@ -415,7 +485,8 @@ class World:
     def restore(self, share: float = 0.0) -> None:
         """After the report of a deletion, a person brings back all keys, nearly all, or half of them."""
         if not any(
-            hold.is_deletion and not hold.is_released and hold.points & set([*self.owed][-1:]) for hold in self.holds
+            hold.kind.is_deletion and not hold.is_released and hold.points & set([*self.owed][-1:])
+            for hold in self.holds
         ):
             return
         share = share or self.chance.choice((1, 0.97, 0.5))
@@ -450,7 +521,7 @@ class World:
 
     def has_no_state(self, name: str) -> bool:
         """Whether the signer has made this backup and a later one without a memory, as a writer without state does."""
-        own, *later = self.manifests[_sequence(name) - 1 :]
+        own, *later = self.manifests[sequence_of(name) - 1 :]
         alone = [
             one for one in (own, *later) if one.signer == own.signer and one.comparison.outcome is Outcome.NOT_COMPARED
         ]
@@ -483,14 +554,10 @@ def settled_world(set_up: str, seed: int) -> World:
     return world
 
 
-def _sequence(name: str) -> int:
-    return int(name.partition("-")[2])
-
-
 def _point(backup: StoredBackup) -> Point:
     found = backup.comparison
     original = found.other.partition("-")[0] if found and found.outcome is Outcome.REPLACES else ""
-    return Point(backup.lineage, _sequence(backup.id), "prod", backup.time, replaces_in=original)
+    return Point(backup.lineage, sequence_of(backup.id), "prod", backup.time, replaces_in=original)
 
 
 LIFE = ["upgrade_nodes", "scale_to_zero", "busy_week", "host_away", "repository_away", "take_snapshot"]
@@ -589,7 +656,7 @@ def test_without_an_accident_nobody_is_alerted_and_nothing_piles_up(set_up: str,
     assert not world.alerts
     living = {backup.series for host in world.hosts for backup in (host.last, host.pending) if backup is not None}
     left = [
-        name for name in world.beyond_policy if world.manifests[_sequence(name) - 1].comparison.series not in living
+        name for name in world.beyond_policy if world.manifests[sequence_of(name) - 1].comparison.series not in living
     ]
     assert len(left) <= world.gone
     assert len(world.beyond_policy) <= world.gone + len(world.hosts) - 1

@@ -57,6 +57,19 @@ def test_a_break_ends_when_the_disk_is_back(places: BothPlaces, disk: str | None
     places.expect(BREAK, held=[3])
 
 
+def test_a_break_ends_although_the_last_saved_value_is_overwritten_and_compacted(places: BothPlaces) -> None:
+    places.put([0])
+    places.copy_disk("newest")
+    places.night()
+    places.start_on("old")
+    places.night()
+    places.start_on("newest")
+    places.put([0])
+    places.compact()
+    places.night()
+    places.expect()
+
+
 def test_the_writes_on_a_wrong_disk_are_held_when_the_right_one_is_back(places: BothPlaces) -> None:
     places.start_on("old")
     places.put([100])
@@ -67,9 +80,12 @@ def test_the_writes_on_a_wrong_disk_are_held_when_the_right_one_is_back(places: 
 
 
 def test_a_break_stays_if_an_older_disk_comes_back(places: BothPlaces) -> None:
-    for disk in (None, "old"):
-        places.start_on(disk)
-        places.night()
+    places.start_on(None)
+    places.night()
+    places.start_on("old")
+    places.put([0] * 10)
+    places.compact()
+    places.night()
     places.expect(BREAK, held=[1])
 
 
@@ -81,6 +97,17 @@ def test_a_break_stays_when_an_older_disk_has_passed_and_compacted_the_lost_revi
     places.compact()
     places.night()
     places.expect(BREAK, held=[1])
+
+
+def test_a_break_stays_when_an_older_disk_has_overwritten_and_compacted_the_lost_values(places: BothPlaces) -> None:
+    places.put([0])
+    places.night()
+    places.start_on("good")
+    places.night()
+    places.put([0] * 10)
+    places.compact()
+    places.night()
+    places.expect(BREAK, held=[2])
 
 
 def test_a_break_stays_if_the_disk_is_back_without_most_keys(places: BothPlaces) -> None:

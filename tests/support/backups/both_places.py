@@ -6,6 +6,7 @@ A backup is called by the number of its night, from 1, so that the two places ca
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 from collections.abc import Callable, Iterable, Iterator
@@ -100,17 +101,29 @@ class BothPlaces:
 
     def night(self, host: str = "cp1") -> None:
         self.hosts.wait(days=1)
-        self._night += 1
         said = self.run_now(host)
-        for place in PLACES:
-            new = self._backups(place) - self._nights.keys()
-            assert new, said
-            self._nights |= dict.fromkeys(new, self._night)
+        assert self.count_night() == set(PLACES), said
+
+    def count_night(self) -> set[str]:
+        """Give the new backups the next number. Returns the places that have one."""
+        self._night += 1
+        new = {place: self._backups(place) - self._nights.keys() for place in PLACES}
+        self._nights |= {name: self._night for names in new.values() for name in names}
+        return {place for place, names in new.items() if names}
 
     def lose_fingerprints(self) -> None:
         shutil.rmtree(self.root / "cp1/history")
         for memory in self.root.glob("cp1/*/point-*"):
             memory.unlink()
+
+    @contextmanager
+    def trial(self) -> Iterator[None]:
+        """The hosts and the places go back to the beginning of the block."""
+        nights = self._night, dict(self._nights)
+        with self.reverted("."):
+            yield
+        self._night, self._nights = nights
+        os.chdir(self.root)
 
     @contextmanager
     def reverted(self, directory: str = "cp1") -> Iterator[None]:
@@ -146,7 +159,7 @@ class BothPlaces:
 
     def _backups(self, place: str) -> set[str]:
         if place == "files":
-            return {file.stem for file in self.root.glob("files/*.json")}
+            return {file.stem for file in self.root.glob("files/*.json") if file.with_suffix("").exists()}
         return {backup["id"] for backup in json.loads(self.hosts.must("list", place, "-o", "json"))}
 
 
