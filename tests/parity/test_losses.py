@@ -179,6 +179,16 @@ def test_a_recovery_on_a_spare_machine_ends_no_break(places: BothPlaces) -> None
     places.expect(BREAK, held=[1])
 
 
+def test_a_copy_of_the_disk_on_a_spare_machine_ends_no_break(places: BothPlaces) -> None:
+    places.admit("spare")
+    places.start_on(None)
+    places.night()
+    places.start_on("good")
+    for _ in range(2):
+        places.night("spare")
+    places.expect(BREAK, held=[1])
+
+
 def test_only_a_person_ends_the_hold_of_a_person(places: BothPlaces) -> None:
     places.hosts.must("hold", "add", "near", "--reason", "audit")
     (record,) = places.root.glob("files/*.json")

@@ -116,7 +116,8 @@ class BreakCheck:
         return found if forgotten is None else self._after_revert(found, forgotten.id)
 
     def _compare_with_last(self, found: Compared, may_be_ahead: Callable[[LastBackup], bool]) -> Compared:
-        new, remembered = found.new, found.memory.remembered
+        new = found.new
+        remembered = found.memory.remembered
         known = remembered or ([self.fallback] if self.fallback else [])
         if not known:
             return found

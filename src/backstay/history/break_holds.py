@@ -47,9 +47,11 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
         return []
     is_forgotten = memory.forgotten is not None
     if is_forgotten:
-        previous, why = memory.later.id, BreakKind.REVERTED.value
+        previous = memory.later.id
+        why = BreakKind.REVERTED.value
     elif stored.outcome in (Outcome.BREAK, Outcome.REVERTED) and not ledger.holds_first:
-        previous, why = stored.other, f"the backup {memory.later.id} has found a break"
+        previous = stored.other
+        why = f"the backup {memory.later.id} has found a break"
     else:
         return []
     with suppress(*DAMAGE):

@@ -74,7 +74,8 @@ def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
 
 def last_common_write(state: Fingerprint, other: Fingerprint) -> int:
     """The highest revision at which a key of both states was created or last modified in both; 0 if none is known."""
-    own, others = state.keys, other.keys
+    own = state.keys
+    others = other.keys
     if own is None or others is None:
         return 0
     positions = {key: at for at, key in enumerate(others.hashes)}

@@ -70,8 +70,9 @@ def repository_state(
 def _losses(repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], host: HostView) -> Losses:
     gaps = gap_findings(repository, catalogue, host.name, host.cluster, host.remembered, host.max_key_loss)
     staying = left_behind(repository, catalogue)
-    for reported in points_before_gaps(repository, catalogue, host.cluster, host.remembered) if gaps else ():
-        staying.pop(reported.id, None)
+    if gaps:
+        for reported in points_before_gaps(repository, catalogue, host.cluster, host.remembered):
+            staying.pop(reported.id, None)
     return Losses(
         damaged=tuple(point.id for point in damaged_points(repository, points)),
         breaks=tuple(host.breaks),

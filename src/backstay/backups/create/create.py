@@ -274,7 +274,9 @@ def _write(
 
     The memory of the last point ends with this function, before the new one is stored: with millions of records, each is large.
     """
-    repository, state, entropy = target.repository, target.state, target.entropy
+    repository = target.repository
+    state = target.state
+    entropy = target.entropy
     now = found.new.time
     scratch = content.source.scratch
     memory = state.memory(target.settings.cluster)
@@ -297,7 +299,9 @@ def _write(
 def _draft(
     target: BackupTarget, content: _Content, found: Compared, options: BackupOptions, *, has_memory: bool
 ) -> BackupDraft:
-    repository, state, cluster = target.repository, target.state, target.settings.cluster
+    repository = target.repository
+    state = target.state
+    cluster = target.settings.cluster
     file = content.computed.file
     companions = content.assessed.companions
     change = lineage_change(found, repository.id, target.settings.max_key_loss)

@@ -93,7 +93,8 @@ class RepositoryLedger:
     def last_copies(self, found: Compared) -> list[LastCopy]:
         catalogue = read_catalogue(self.repository)
         new = self._manifest(found.new.id)
-        lineage, previous = lineage_of(found.previous), sequence_of(found.previous)
+        lineage = lineage_of(found.previous)
+        previous = sequence_of(found.previous)
         earlier = [point for point in catalogue.points if point.lineage == lineage and point.id != new.id]
         # Other hosts may have made later backups, of which this host cannot tell whether they come before the break.
         end = new.sequence if new.lineage == lineage else math.inf

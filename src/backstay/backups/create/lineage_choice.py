@@ -23,7 +23,9 @@ class LineageChange(NamedTuple):
 
 def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> LineageChange:
     """Whether the new backup goes into another lineage than the last one."""
-    new, last, remembered = found.new, found.last, found.memory.remembered
+    new = found.new
+    last = found.last
+    remembered = found.memory.remembered
     if last is None:
         return LineageChange()
     state = new.state

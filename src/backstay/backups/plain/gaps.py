@@ -30,7 +30,8 @@ def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[
 
     def is_successor(later: StoredBackup, last: StoredBackup) -> bool:
         """Files have no signer, so the member from which a backup was taken stands for its host."""
-        new, old = own[later.id].origin, own[last.id].origin
+        new = own[later.id].origin
+        old = own[last.id].origin
         if new.cluster == old.cluster:
             return new.members == old.members
         record = own[last.id].record
