@@ -33,6 +33,7 @@ TWINS = (
 AWAITED = {
     "arrived", "begin", "call_back", "connected", "dial", "enter", "grant", "log_in", "next", "pause", "poll", "proclaim",
     "read", "renew", "renew_if_late", "revoke", "self.raw.close", "stream", "take", "unary", "wait", "wait_lost",
+    "self._winner.session.close", "session.close",
 }  # fmt: skip
 """The functions, and the methods of other objects, that wait."""
 RELEASED_AS_ASYNC = {"Client.close", "Watcher.request_progress"}
@@ -51,6 +52,7 @@ HOMES = {
 WORDS = {
     "Iterator": "AsyncIterator", "StopIteration": "StopAsyncIteration", "next": "anext", "__next__": "__anext__",
     "__enter__": "__aenter__", "__exit__": "__aexit__", "contextmanager": "asynccontextmanager", "Generator": "AsyncGenerator",
+    "ContextDecorator": "AsyncContextDecorator",
     **{name: f"Async{name}" for name in TWINS},
 }  # fmt: skip
 IN_TEXT = {"thread": "task", "threads": "tasks", "a `with`": "an `async with`"}
@@ -168,7 +170,7 @@ class _Twin(_Names):
     def _waits(self, node: ast.AST) -> bool:
         """Whether `node` is a call, a loop or a block that waits."""
         if isinstance(node, ast.With):
-            return ast.unparse(node.items[0].context_expr).endswith(("lock", "self.lease(seconds=seconds)"))
+            return ast.unparse(node.items[0].context_expr).endswith("lock")
         if isinstance(node, ast.For | ast.comprehension):
             return ast.unparse(node.iter) in ("leaders", "pages", "stream")
         if not isinstance(node, ast.Call):

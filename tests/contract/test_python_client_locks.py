@@ -10,6 +10,7 @@ import sys
 import textwrap
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -191,3 +192,40 @@ def test_a_wait_ends_although_another_thread_has_got_the_signal(wait: str, serve
     """
     done = subprocess.run(program(server, text), capture_output=True, timeout=30, check=False)
     assert done.returncode == -signal.SIGINT
+
+
+def test_a_lock_is_acquired_and_released_without_a_block(client: Etcd) -> None:
+    first, second = client.lock("by-hand", ttl=30), client.lock("by-hand")
+    assert first.acquire(blocking=False) and first.is_held()
+    with pytest.raises(errors.Usage):
+        first.acquire()
+    assert not second.acquire(timeout=0.01)
+    second.release()
+    assert list(client.get(prefix=b"by-hand/")) == [first.key]
+    first.release()
+    assert second.acquire() and not first.is_held()
+    second.release()
+    assert not client.get(prefix="by-hand/")
+
+
+def test_a_lock_decorates_a_function_for_several_threads(client: Etcd) -> None:
+    @client.lock("decorated")
+    def count(_: int) -> None:
+        client.put("count", bytes(client.get("count") or b"") + b"x")
+
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(count, range(3)))
+    assert client.get("count") == b"xxx"
+
+
+def test_the_async_client_takes_a_ttl_and_acquires_a_lock(server: EtcdProcess, client: Etcd) -> None:
+    async def work() -> None:
+        async with connect_async(server.endpoint, timeout=SECONDS) as etcd, etcd.lease(ttl=77) as lease:
+            assert client.raw.lease.renew(lease.lease_id).TTL == 77
+            lock = etcd.lock("awaited")
+            assert await lock.acquire()
+            assert not await etcd.lock("awaited").acquire(blocking=False)
+            await lock.release()
+            assert not await etcd.get(prefix="awaited/")
+
+    asyncio.run(work())

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator
 from typing import Any, AnyStr, overload
 
 from backstay.client.async_changes import AsyncChanges
 from backstay.client.async_keys import AsyncKeys
 from backstay.client.async_locks import AsyncLeadership, AsyncLock
 from backstay.client.transactions import bounds
-from backstay.client.values import Text, Value, as_bytes
+from backstay.client.values import Text, Value, as_bytes, lease_seconds
 from backstay.etcd.asynchronous import AsyncClient
-from backstay.etcd.asynchronous.lock_and_election import AsyncCandidate, AsyncLeaders
+from backstay.etcd.asynchronous.lock_and_election import AsyncLeaders
 from backstay.etcd.asynchronous.session import AsyncSession
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.etcd.recipes.session import DEFAULT_TTL_SECONDS
 from backstay.runtime.closeable import AsyncClosing
 
 
@@ -42,36 +40,33 @@ class AsyncEtcd(AsyncKeys, AsyncClosing):
         changes = AsyncChanges[Any](self.raw, bounds(name, prefix), since=since, timeout=timeout, is_text=is_text)
         return changes
 
-    def lease(self, seconds: int = DEFAULT_TTL_SECONDS) -> AsyncSession:
-        """A lease for an `async with` block. Its keys are deleted after the block, or within `seconds` if the process dies."""
-        return AsyncSession(self.raw, ttl_seconds=seconds)
+    def lease(self, seconds: int | None = None, *, ttl: int | None = None) -> AsyncSession:
+        """A lease for an `async with` block. Its keys are deleted after the block, or within `ttl` seconds if the process dies."""
+        return AsyncSession(self.raw, ttl_seconds=lease_seconds(seconds, ttl))
 
-    @asynccontextmanager
-    async def lock(
-        self, name: Text, *, seconds: int = DEFAULT_TTL_SECONDS, wait: float | None = None
-    ) -> AsyncIterator[AsyncLock]:
-        """Hold the lock `name` in the block.
+    def lock(
+        self, name: Text, *, seconds: int | None = None, ttl: int | None = None, wait: float | None = None
+    ) -> AsyncLock:
+        """The lock `name`, to hold in an `async with` block, or to `acquire`.
 
         No other client can hold the lock at the same time, not even with `etcdctl lock`. If this program crashes, etcd releases
-        the lock within `seconds`. Waits for the lock for at most `wait` seconds, then raises `WaitTimeout`. Raises
+        the lock within `ttl` seconds. The block waits for at most `wait` seconds, then raises `WaitTimeout`. It raises
         `SESSION_ENDED` if the lease of this client ends during the wait.
         """
-        encoded = as_bytes(name, "key")
-        async with self.lease(seconds=seconds) as session:
-            candidate = AsyncCandidate(session, encoded)
-            await candidate.enter(wait_seconds=wait)
-            yield AsyncLock(candidate)
+        return AsyncLock(self.raw, as_bytes(name, "key"), ttl=lease_seconds(seconds, ttl), wait=wait)
 
-    @asynccontextmanager
-    async def campaign(
-        self, election: Text, value: Text, *, seconds: int = DEFAULT_TTL_SECONDS, wait: float | None = None
-    ) -> AsyncIterator[AsyncLeadership]:
+    def campaign(
+        self,
+        election: Text,
+        value: Text,
+        *,
+        seconds: int | None = None,
+        ttl: int | None = None,
+        wait: float | None = None,
+    ) -> AsyncLeadership:
         """Lead `election` in the block, as with `etcdctl elect`. Others see `value`. The rest is as for `lock`."""
         name, encoded = (as_bytes(election, "key"), as_bytes(value, "value"))
-        async with self.lease(seconds=seconds) as session:
-            candidate = AsyncCandidate(session, name)
-            await candidate.enter(encoded, wait_seconds=wait)
-            yield AsyncLeadership(candidate)
+        return AsyncLeadership(self.raw, name, encoded, ttl=lease_seconds(seconds, ttl), wait=wait)
 
     async def leader(self, election: Text) -> Value | None:
         """The value of the leader of `election`; None if it has no candidate."""

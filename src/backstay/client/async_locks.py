@@ -3,18 +3,81 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import AsyncContextDecorator
+from typing import Self
 
+from backstay import errors
 from backstay.client.transactions import Held, PickledLock
 from backstay.client.values import Text, as_bytes
+from backstay.etcd.asynchronous import AsyncClient
 from backstay.etcd.asynchronous.lock_and_election import AsyncCandidate
+from backstay.etcd.asynchronous.session import AsyncSession
+from backstay.etcd.recipes.lock_and_election import WaitTimeout
 
 
-class AsyncLock:
-    """A lock that this program has acquired. Other clients see `key`; its create `revision` rises from holder to holder."""
+class AsyncLock(AsyncContextDecorator):
+    """A lock for an `async with` block, or for `acquire` and `release`. Each task needs its own.
 
-    def __init__(self, candidate: AsyncCandidate) -> None:
-        self.key, self.revision, self.lease_id = (candidate.key, candidate.revision, candidate.session.lease_id)
-        self._candidate = candidate
+    Once it is acquired, other clients see `key`, whose create `revision` rises from holder to holder.
+    """
+
+    def __init__(self, client: AsyncClient, name: bytes, value: bytes = b"", *, ttl: int, wait: float | None) -> None:
+        self._client = client
+        self._name = name
+        self._value = value
+        self._ttl = ttl
+        self._wait = wait
+        self._winner: AsyncCandidate | None = None
+        self._is_in_use = False
+
+    async def __aenter__(self) -> Self:
+        await self._take(self._wait)
+        return self
+
+    async def __aexit__(self, *problem: object) -> None:
+        await self.release()
+
+    def _recreate_cm(self) -> Self:
+        """Give each call of a decorated function its own lock."""
+        return type(self)(self._client, self._name, self._value, ttl=self._ttl, wait=self._wait)
+
+    async def acquire(self, *, blocking: bool = True, timeout: float | None = None) -> bool:
+        """Wait for the lock, and return whether this program has it. `timeout` replaces the lock's `wait`."""
+        seconds = self._wait if timeout is None or timeout < 0 else timeout
+        try:
+            await self._take(seconds if blocking else 0)
+        except WaitTimeout:
+            return False
+        return True
+
+    async def release(self) -> None:
+        """Give the lock up, if this program has acquired it. It can then be acquired again."""
+        if self._is_in_use and self._winner is not None:
+            self._is_in_use = False
+            await self._winner.session.close()
+
+    async def _take(self, wait: float | None) -> None:
+        if self._is_in_use:
+            raise errors.USAGE.error("this lock object is in use", next_step="release it, or call lock() once more")
+        self._is_in_use = True
+        self._winner = None
+        session = AsyncSession(self._client, ttl_seconds=self._ttl)
+        try:
+            await session.begin()
+            candidate = AsyncCandidate(session, self._name)
+            await candidate.enter(self._value, wait_seconds=wait)
+        except BaseException:
+            self._is_in_use = False
+            await session.close()
+            raise
+        self._winner = candidate
+        self.key, self.revision, self.lease_id = (candidate.key, candidate.revision, session.lease_id)
+
+    @property
+    def _candidate(self) -> AsyncCandidate:
+        if self._winner is None:
+            raise errors.USAGE.error("the lock was not acquired", next_step="use a `with` block, or call acquire()")
+        return self._winner
 
     def is_held(self) -> Held:
         """Whether this program still holds the lock: in an `if`, or as a condition of `transact`."""

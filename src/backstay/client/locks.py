@@ -1,20 +1,82 @@
-"""A lock or a leadership that a program holds. Both clients have the same methods; with `async`, those that wait are awaited."""
+"""A lock or a leadership of a program. Both clients have the same methods; with `async`, those that wait are awaited."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ContextDecorator
+from typing import Self
 
+from backstay import errors
 from backstay.client.transactions import Held, PickledLock
 from backstay.client.values import Text, as_bytes
-from backstay.etcd.recipes.lock_and_election import Candidate
+from backstay.etcd.client import Client
+from backstay.etcd.recipes.lock_and_election import Candidate, WaitTimeout
+from backstay.etcd.recipes.session import Session
 
 
-class Lock:
-    """A lock that this program has acquired. Other clients see `key`; its create `revision` rises from holder to holder."""
+class Lock(ContextDecorator):
+    """A lock for a `with` block, or for `acquire` and `release`. Each thread needs its own.
 
-    def __init__(self, candidate: Candidate) -> None:
-        self.key, self.revision, self.lease_id = candidate.key, candidate.revision, candidate.session.lease_id
-        self._candidate = candidate
+    Once it is acquired, other clients see `key`, whose create `revision` rises from holder to holder.
+    """
+
+    def __init__(self, client: Client, name: bytes, value: bytes = b"", *, ttl: int, wait: float | None) -> None:
+        self._client = client
+        self._name = name
+        self._value = value
+        self._ttl = ttl
+        self._wait = wait
+        self._winner: Candidate | None = None
+        self._is_in_use = False
+
+    def __enter__(self) -> Self:
+        self._take(self._wait)
+        return self
+
+    def __exit__(self, *problem: object) -> None:
+        self.release()
+
+    def _recreate_cm(self) -> Self:  # used by: contextlib
+        """Give each call of a decorated function its own lock."""
+        return type(self)(self._client, self._name, self._value, ttl=self._ttl, wait=self._wait)
+
+    def acquire(self, *, blocking: bool = True, timeout: float | None = None) -> bool:  # used by: programs
+        """Wait for the lock, and return whether this program has it. `timeout` replaces the lock's `wait`."""
+        seconds = self._wait if timeout is None or timeout < 0 else timeout
+        try:
+            self._take(seconds if blocking else 0)
+        except WaitTimeout:
+            return False
+        return True
+
+    def release(self) -> None:
+        """Give the lock up, if this program has acquired it. It can then be acquired again."""
+        if self._is_in_use and self._winner is not None:
+            self._is_in_use = False
+            self._winner.session.close()
+
+    def _take(self, wait: float | None) -> None:
+        if self._is_in_use:
+            raise errors.USAGE.error("this lock object is in use", next_step="release it, or call lock() once more")
+        self._is_in_use = True
+        self._winner = None
+        session = Session(self._client, ttl_seconds=self._ttl)
+        try:
+            session.begin()
+            candidate = Candidate(session, self._name)
+            candidate.enter(self._value, wait_seconds=wait)
+        except BaseException:
+            self._is_in_use = False
+            session.close()
+            raise
+        self._winner = candidate
+        self.key, self.revision, self.lease_id = candidate.key, candidate.revision, session.lease_id
+
+    @property
+    def _candidate(self) -> Candidate:
+        if self._winner is None:
+            raise errors.USAGE.error("the lock was not acquired", next_step="use a `with` block, or call acquire()")
+        return self._winner
 
     def is_held(self) -> Held:  # used by: programs
         """Whether this program still holds the lock: in an `if`, or as a condition of `transact`."""

@@ -5,19 +5,18 @@ Thread-safe, and a forked child may go on using it. Raises the errors of `backst
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from collections.abc import Generator
 from typing import Any, AnyStr, overload
 
 from backstay.client.changes import Changes
 from backstay.client.keys import Keys
 from backstay.client.locks import Leadership, Lock
 from backstay.client.transactions import bounds
-from backstay.client.values import Text, Value, as_bytes
+from backstay.client.values import Text, Value, as_bytes, lease_seconds
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.etcd.recipes.lock_and_election import Candidate, Leaders
-from backstay.etcd.recipes.session import DEFAULT_TTL_SECONDS, Session
+from backstay.etcd.recipes.lock_and_election import Leaders
+from backstay.etcd.recipes.session import Session
 from backstay.runtime.closeable import Closing
 
 
@@ -43,34 +42,33 @@ class Etcd(Keys, Closing):
         changes.begin()  # synchronous only
         return changes
 
-    def lease(self, seconds: int = DEFAULT_TTL_SECONDS) -> Session:
-        """A lease for a `with` block. Its keys are deleted after the block, or within `seconds` if the process dies."""
-        return Session(self.raw, ttl_seconds=seconds)
+    def lease(self, seconds: int | None = None, *, ttl: int | None = None) -> Session:
+        """A lease for a `with` block. Its keys are deleted after the block, or within `ttl` seconds if the process dies."""
+        return Session(self.raw, ttl_seconds=lease_seconds(seconds, ttl))
 
-    @contextmanager
-    def lock(self, name: Text, *, seconds: int = DEFAULT_TTL_SECONDS, wait: float | None = None) -> Iterator[Lock]:
-        """Hold the lock `name` in the block.
+    def lock(
+        self, name: Text, *, seconds: int | None = None, ttl: int | None = None, wait: float | None = None
+    ) -> Lock:
+        """The lock `name`, to hold in a `with` block, or to `acquire`.
 
         No other client can hold the lock at the same time, not even with `etcdctl lock`. If this program crashes, etcd releases
-        the lock within `seconds`. Waits for the lock for at most `wait` seconds, then raises `WaitTimeout`. Raises
+        the lock within `ttl` seconds. The block waits for at most `wait` seconds, then raises `WaitTimeout`. It raises
         `SESSION_ENDED` if the lease of this client ends during the wait.
         """
-        encoded = as_bytes(name, "key")
-        with self.lease(seconds=seconds) as session:
-            candidate = Candidate(session, encoded)
-            candidate.enter(wait_seconds=wait)
-            yield Lock(candidate)
+        return Lock(self.raw, as_bytes(name, "key"), ttl=lease_seconds(seconds, ttl), wait=wait)
 
-    @contextmanager
     def campaign(  # used by: programs
-        self, election: Text, value: Text, *, seconds: int = DEFAULT_TTL_SECONDS, wait: float | None = None
-    ) -> Iterator[Leadership]:
+        self,
+        election: Text,
+        value: Text,
+        *,
+        seconds: int | None = None,
+        ttl: int | None = None,
+        wait: float | None = None,
+    ) -> Leadership:
         """Lead `election` in the block, as with `etcdctl elect`. Others see `value`. The rest is as for `lock`."""
         name, encoded = as_bytes(election, "key"), as_bytes(value, "value")
-        with self.lease(seconds=seconds) as session:
-            candidate = Candidate(session, name)
-            candidate.enter(encoded, wait_seconds=wait)
-            yield Leadership(candidate)
+        return Leadership(self.raw, name, encoded, ttl=lease_seconds(seconds, ttl), wait=wait)
 
     def leader(self, election: Text) -> Value | None:
         """The value of the leader of `election`; None if it has no candidate."""

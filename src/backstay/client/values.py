@@ -11,6 +11,7 @@ from typing import Any, AnyStr, Generic, Self
 
 from backstay.etcd.messages.results import DeleteResult, KeyValue, PutResult, RangeResult, TxnResult
 from backstay.etcd.messages.watch import Event, EventType
+from backstay.etcd.recipes.session import DEFAULT_TTL_SECONDS
 
 Text = str | bytes
 
@@ -98,3 +99,11 @@ def _answer_of(response: RangeResult | PutResult | DeleteResult | TxnResult) -> 
     if isinstance(response, RangeResult):
         return Value.of(response.items[0]) if response.items else None
     return response.deleted if isinstance(response, DeleteResult) else None
+
+
+def lease_seconds(seconds: int | None, ttl: int | None) -> int:
+    """The time to live of a lease, which a program may give under either name. Raises `TypeError`."""
+    if seconds is not None and ttl is not None:
+        raise TypeError("give either ttl= or seconds=, and not both")
+    given = seconds if ttl is None else ttl
+    return DEFAULT_TTL_SECONDS if given is None else given

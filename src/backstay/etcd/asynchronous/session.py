@@ -43,12 +43,16 @@ class AsyncSession:
         self._renewer: Worker | None = None
 
     async def __aenter__(self) -> AsyncSession:
+        await self.begin()
+        return self
+
+    async def begin(self) -> None:
+        """Grant the lease, and renew it until `close`."""
         asked_at = time.monotonic()
         granted = await self.client.lease.grant(self._ttl_seconds)
         self._lease_id, self._ttl_seconds = (granted.lease_id, granted.ttl_seconds)
         self._extend(asked_at)
         self._renewer = Worker(self._keep, "backstay-session")
-        return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, problem: BaseException | None, traceback: TracebackType | None

@@ -51,12 +51,16 @@ class Session:
         self._renewer: Worker | None = None
 
     def __enter__(self) -> Session:
+        self.begin()
+        return self
+
+    def begin(self) -> None:
+        """Grant the lease, and renew it until `close`."""
         asked_at = time.monotonic()
         granted = self.client.lease.grant(self._ttl_seconds)
         self._lease_id, self._ttl_seconds = granted.lease_id, granted.ttl_seconds
         self._extend(asked_at)
         self._renewer = Worker(self._keep, "backstay-session")
-        return self
 
     def __exit__(
         self, kind: type[BaseException] | None, problem: BaseException | None, traceback: TracebackType | None
