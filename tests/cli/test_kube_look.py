@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import shutil
 import subprocess
@@ -12,6 +13,7 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
+from tests.support.backups.sample_repository import Cluster
 from tests.support.kubernetes.kubectl_output import cluster
 from tests.support.samples import kubernetes_cases
 
@@ -124,6 +126,10 @@ def test_a_search_neither_finds_nor_shows_what_a_secret_holds(shell: Shell) -> N
     )
     assert shell.text("search", value, status=1) == NOT_SEARCHED
     assert shell.json("search", value, "--show-secrets")[0]["path"] == "data.pass"
+    plain = base64.b64decode(value).decode()
+    assert shell.text("search", plain, status=1) == NOT_SEARCHED
+    assert shell.json("search", plain[1:], "--show-secrets")[0]["value"] == value
+    assert "no object matches" in shell.text("search", "no-such-text-anywhere", "--show-secrets", status=1)
     found = shell.text("search", "secrets", "--jsonpath", ".data", "-n", "production")
     assert value not in found and "redacted" in found
     assert value not in shell.text("search", "opaque", "--history")
@@ -187,3 +193,15 @@ def test_a_name_in_many_namespaces_says_how_many_are_not_listed(shell: Shell) ->
     said = shell.text("export", "configmap/kube-root-ca.crt", "-o", "-", status=2)
     assert "8 configmaps have the name kube-root-ca.crt" in said
     assert "and 3 more" in said
+
+
+@pytest.mark.parametrize(("kind", "field"), [("Secret", "data"), ("ConfigMap", "binaryData")])
+def test_a_text_is_found_in_base64_that_is_stored_as_json(
+    kind: str, field: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    values = {"db.url": base64.b64encode(b"user:open-sesame@db").decode(), "broken": "%", "none": None}
+    obj = {"apiVersion": "v1", "kind": kind, "metadata": {"name": "db", "namespace": "shop"}, field: values}
+    stored = Cluster()
+    stored.put(f"/registry/{kind.lower()}s/shop/db".encode(), json.dumps(obj, separators=(",", ":")).encode())
+    assert run(["kube", "search", str(stored.file(tmp_path / "etcd.db")), "open-sesame", "--show-secrets"], {}) == 0
+    assert "user:open-sesame@db" in capsys.readouterr().out

@@ -121,7 +121,7 @@ class Search(NamedTuple):
             match = next(search(without_managed_fields(item)), None)
             if match is not None and self._meets_conditions(item):
                 seen.add(row)
-                yield row, (match.path, _around(str(match.value), text))
+                yield row, (match.path, _around(match.decoded or str(match.value), text))
         table = self.table or (None if kind is None else Table(self.state, kind))
         if table is not None and not self.question.conditions and len(rows) <= _FEW:
             # A status such as Terminating or NotReady is only in the table, not in the object.

@@ -8,14 +8,20 @@ these values first.
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from backstay.errors import FormatError
 from backstay.kube.printers.field_selectors import read_field_selector
 from backstay.kube.printers.jsonpath import read_template, relaxed
 from backstay.kube.printers.label_selectors import read_label_selector
+from backstay.kube.safe_access import mapping
 from backstay.kube.values import JsonObject
+
+BASE64_FIELDS = {"Secret": "data", "ConfigMap": "binaryData"}
+"""The field whose values are also searched after decoding, by kind."""
 
 
 class Match(NamedTuple):
@@ -23,6 +29,8 @@ class Match(NamedTuple):
 
     path: str
     value: Any
+    decoded: str = ""
+    """The text in a `value` of base64, if only that text matches."""
 
 
 Search = Callable[[JsonObject], Iterator[Match]]
@@ -37,12 +45,15 @@ def for_text(wanted: str, *, ignore_case: bool) -> Search:
         return wanted in (text.casefold() if ignore_case else text)
 
     def search(item: JsonObject) -> Iterator[Match]:
+        decoded = dict(_decoded_values(item))
         waiting: list[tuple[str, str, Any]] = [("", "", item)]
         while waiting:
             path, name, value = waiting.pop()
             is_scalar = value is not None and not isinstance(value, dict | list)
             if (name and fits(name)) or (is_scalar and fits(_text(value))):
                 yield Match(path, value)
+            elif path in decoded and fits(decoded[path]):
+                yield Match(path, value, decoded[path])
             if isinstance(value, dict):
                 waiting += reversed([(_joined(path, field), field, element) for field, element in value.items()])
             elif isinstance(value, list):
@@ -92,6 +103,14 @@ def for_jsonpath(path: str) -> Search:
                 yield Match(path, value)
 
     return search
+
+
+def _decoded_values(item: JsonObject) -> Iterator[tuple[str, str]]:
+    """The path and the text of each value in base64. A redacted value is not base64."""
+    if field := BASE64_FIELDS.get(str(item.get("kind"))):
+        for name, value in mapping(item, field).items():
+            with suppress(ValueError, TypeError):
+                yield _joined(field, name), base64.b64decode(value, validate=True).decode(errors="replace")
 
 
 def _joined(path: str, name: str) -> str:

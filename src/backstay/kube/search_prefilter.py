@@ -22,6 +22,7 @@ from backstay.kube.objects import Choice, Objects
 from backstay.kube.release import Release
 from backstay.kube.safe_access import mappings
 from backstay.kube.schema import message_name, shipped_table
+from backstay.kube.search import BASE64_FIELDS
 from backstay.kube.values import UNDECODED
 from backstay.sources.prefilter import Sieve
 
@@ -30,6 +31,8 @@ _BASE64 = re.compile(r"[A-Za-z0-9+/]*=*")
 _ESCAPED = re.compile(r"[\x00-\x1f\x7f\"\\<>&\u2028\u2029\ufffd]")
 _ESCAPES = (b"\\u", b"\\/")
 """If a JSON value contains one of these escapes, it may contain the searched text in escaped form."""
+_ALWAYS_DECODED = (b"CustomResourceDefinition", *(f'"kind":"{kind}"'.encode() for kind in BASE64_FIELDS))
+"""In JSON, these kinds may have a text that is not stored as it is."""
 _TYPE_AT = 6
 _HIDDEN = "redacted: 0 bytes"
 
@@ -55,7 +58,7 @@ def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_d
 
     def lets_through(head: bytes) -> bool:
         if head.startswith(b"{"):
-            return is_default or b'"kind":"' not in head or b"CustomResourceDefinition" in head
+            return is_default or b'"kind":"' not in head or any(kind in head for kind in _ALWAYS_DECODED)
         # Keep only the type, which comes first. The byte before it is its length.
         is_typed = head.startswith(PROTOBUF_MAGIC + b"\n") and len(head) > _TYPE_AT and head[_TYPE_AT - 1] < 0x80
         return not is_typed or is_let_through(head[: _TYPE_AT + head[_TYPE_AT - 1]])

@@ -78,7 +78,7 @@ def command(
 
     With --label, --field or --jsonpath, a single argument after SOURCE is the TYPE, not the TEXT.
     The exit status is 1
-    if nothing was found. Values of Secrets are searched and shown only with --show-secrets.
+    if nothing was found. Values of Secrets are searched and shown only with --show-secrets; TEXT may be plain or base64.
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))
     searches = _searches(text, label, field, jsonpath, ignore_case=ignore_case)
@@ -105,6 +105,8 @@ def command(
                 warn_if_absent([objects], resources, namespace, call.reporting)
             elif text and not show_secrets and _has_secrets(objects, resources, namespace):
                 call.reporting.note("the values of Secrets were not searched; to search them, add --show-secrets")
+            else:
+                call.reporting.note("no object matches")
     with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
         for hit in hits:
             secrets.count(hit.object)
@@ -197,7 +199,7 @@ def _table(hits: list[Hit], *, history: bool) -> str:
             str(hit.object.identity),
             *((hit.object.mod_revision,) if history else ()),
             hit.match.path,
-            value_text(hit.match.value),
+            value_text(hit.match.decoded or hit.match.value),
         )
         for hit in hits
     ]
