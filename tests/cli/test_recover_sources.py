@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import random
+import re
 import shutil
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -16,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.cli.commands.recover.reports import loss_text
 from backstay.cli.context import Call
 from backstay.errors import ExitStatus
 from backstay.formats.mvcc import encode_key_value
@@ -24,6 +26,7 @@ from backstay.host.discovery.identity import is_from_other_etcd
 from backstay.kube.objects import Settings, open_objects
 from backstay.kube.objects.revision_times import moments_around
 from backstay.recover.bootstrap.survivors import end_of_log
+from backstay.recover.sources.rows import SourceRow
 from backstay.resolve.point_in_time import dated_revision
 from backstay.sources import Selection
 from backstay.sources.open import open_direct
@@ -444,3 +447,19 @@ def test_a_storage_that_was_not_read_is_not_called_empty(host: Host) -> None:
     host.near.rename(host.place / "unmounted")
     assert host.run("recover", "--plan") != 0
     assert host.err.startswith("Error: near was not read: ")
+
+
+def test_the_copies_of_a_newer_backup_share_one_notice(host: Host) -> None:
+    host.has_directory("born")
+    for name in ("near.db", "far.db"):
+        host.has_file("last.db", 1, called=name)
+    plan = host.plan("--from", host.has_file("born.db", 2))
+    (notice,) = (notice for notice in plan["notices"] if "has newer data" in notice)
+    assert "near.db" in notice and "far.db" in notice
+
+
+def test_a_loss_of_unknown_length_begins_at_the_time_of_the_backup() -> None:
+    row = SourceRow(
+        name="near", kind="backup", options="", time="2020-03-04T02:00:05+00:00", revision=1, lost_revisions=85
+    )
+    assert re.fullmatch("85 revisions, written after 4 Mar.* 02:00:05 UTC", loss_text(row, ""))

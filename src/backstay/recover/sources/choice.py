@@ -189,7 +189,7 @@ def choose(
     comparison.add((*needed, *(one for one in usual if has_log and not comparison.is_own(one))))
     others = [other for other in comparison.not_contained_in(reading.state) if other is not reading.candidate]
     settled = elsewhere.contained if reading.local.reads_log_of(own) else ()
-    lacks = [_describe_lack(comparison, other, reading.state) for other in others if other.shared_name not in settled]
+    lacks = _describe_lacks(comparison, [other for other in others if other.shared_name not in settled], reading.state)
     lacks += [elsewhere.why_not_newest] if elsewhere.why_not_newest and files is not None else []
     continued = comparison.continued_by(reading.state)
     # Only a person gives up a backup that could not be read. A suspicion is not decided by taking the newest data.
@@ -335,9 +335,20 @@ def _short_problem(comparison: SourceComparison, candidate: Candidate) -> str:
     return error.what if error is not None else comparison.problem_of(candidate)
 
 
+def _describe_lacks(comparison: SourceComparison, others: Sequence[Candidate], chosen: KnownState) -> list[str]:
+    """One sentence for all sources of which the same is true, such as the copies of one backup."""
+    names: dict[str, list[str]] = {}
+    for other in others:
+        names.setdefault(_describe_lack(comparison, other, chosen), []).append(other.name)
+    return [
+        f"{first} {lack}" + (f"; likewise {', '.join(alike[:RUNNERS_UP])}" if alike else "")
+        for lack, (first, *alike) in names.items()
+    ]
+
+
 def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: KnownState) -> str:
     if other not in comparison.states:
-        return f"{other.name} may have newer data, but cannot be read: {_short_problem(comparison, other)}"
+        return f"may have newer data, but cannot be read: {_short_problem(comparison, other)}"
     theirs = comparison.states[other].fingerprint
     what = "newer data" if chosen.relation_to(comparison.states[other]) is Relation.BEHIND else "other data"
     numbers = f"revision {theirs.revision}; keys that the result lacks: {missing_keys(chosen.fingerprint, theirs)}"
@@ -345,7 +356,7 @@ def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: Known
     if is_related and (rewritten := differing_values(chosen.fingerprint, theirs)):
         numbers += f"; values that differ at the same revision, and may be damaged: {rewritten}"
     problem = _short_problem(comparison, other)
-    return f"{other.name} has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
+    return f"has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
 
 
 def _doubts(comparison: SourceComparison, reading: Reading) -> Iterator[str]:

@@ -152,9 +152,9 @@ def keys_text(row: SourceRow, missing: int | None) -> str:
 
 def loss_text(row: SourceRow, why_incomplete: str) -> str:
     """What an incomplete source loses. `why_incomplete` is only for a source with a member's log."""
-    if row.lost_revisions is not None:
-        return _lost(row)
     when = moment(datetime.fromisoformat(row.time), seconds=True) if row.time else ""
+    if row.lost_revisions is not None:
+        return f"{_lost(row)}, written after {when}" if row.lost_seconds is None and when else _lost(row)
     if why_incomplete:
         return f"{_lost(row)}, because {why_incomplete}" + (f"; the source has the data of {when}" if when else "")
     return f"everything that was written after {when or 'this state'}"
@@ -165,11 +165,10 @@ def _lost(row: SourceRow) -> str:
 
 
 def _amounts(seconds: int | None, revisions: int | None) -> str:
-    """A loss in time and in revisions; empty if both are unknown."""
-    if seconds is None and revisions is None:
-        return ""
-    time = "an unknown time" if seconds is None else span_text(timedelta(seconds=seconds))
-    return f"{time}, {'an unknown number of revisions' if revisions is None else counted(revisions, 'revision')}"
+    """A loss in time and in revisions, as far as they are known."""
+    time = "" if seconds is None else span_text(timedelta(seconds=seconds))
+    count = "" if revisions is None else counted(revisions, "revision")
+    return ", ".join(filter(None, (time, count)))
 
 
 def _time_cell(row: SourceRow) -> object:
