@@ -72,6 +72,7 @@ TO_TRY = (
     suggest(OWN, "backstay list"),
     suggest(OWN, "backstay kube get pods -A"),
     suggest(OWN, "backstay kube top"),
+    suggest(OWN, "backstay verify --level rebuilt"),
 )
 
 

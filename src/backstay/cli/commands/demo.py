@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -14,12 +15,16 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
 from backstay.cli.output.terminal import painted, wants_colours
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, suggest
 from backstay.lab.demo import BACK_UP, NAMESPACES, STORY, TO_TRY, SampleCluster, command_of, sample_cluster
 from backstay.lab.shell import FOREIGN
 
 _OPENING = (
     f"A sample cluster with {NAMESPACES} namespaces runs in a temporary directory. "
     "The commands are real; kubectl and the API server are stand-ins."
+)
+_WITHOUT_ETCD = (
+    "A drill also starts a real etcd on the backup. It would be incomplete here, because the PATH has no etcd."
 )
 _ENDING = """
 The sample cluster and its backups are removed. Next:
@@ -68,6 +73,8 @@ def _tell(cluster: SampleCluster) -> None:
 def _open_console(call: Call, cluster: SampleCluster) -> int:
     """Run the console until the user ends it, and return its exit status."""
     _say("\n  ".join([f"\nIn another terminal, go to {cluster.directory} and try:", *TO_TRY]))
+    has_etcd = shutil.which("etcd", path=call.environment.get("PATH", "")) is not None
+    _say(f"  {suggest(OWN, 'backstay drill')}" if has_etcd else _WITHOUT_ETCD)
     _say("\nSee what was deleted, in your browser:")
     # The browser needs the user's display and home directory.
     desktop = {name: value for name, value in call.environment.items() if not name.startswith(FOREIGN)}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from backstay.backups.deletions.summary import ListedDeletion
@@ -21,6 +22,7 @@ from backstay.console.site import LIVE
 from backstay.console.source_cache import State
 from backstay.console.text_format import counted, estimate, full_moment, moment, read_stamp, stamp
 from backstay.console.time_scale import ruler_of
+from backstay.formats.deletion_timestamp import deletion_time
 from backstay.kube.categories import Category, category_of
 from backstay.kube.cluster_uid import why_other_cluster
 from backstay.kube.compare import Change, ObjectChange
@@ -32,9 +34,11 @@ from backstay.kube.finalizers import unfinished_deletion
 from backstay.kube.history.accidents import accidents
 from backstay.kube.history.losses import Losses, Scope
 from backstay.kube.history.revisions import revisions_of
+from backstay.kube.objects import Objects
 from backstay.kube.objects.revision_times import Moments
 from backstay.kube.values import Identity
 from backstay.sources import key_text
+from backstay.sources.selection import Selection, seek_among
 from backstay.text.values import Revision
 
 MOST_ROWS = 200
@@ -254,11 +258,23 @@ def compare(before: State, after: State, namespace: str | None) -> Comparison:
         else:
             listed += 1
             found.append(_difference(change if before.show_secrets else shown(change)))
-    times = deletions(after.objects, keys.keys(), Revision(min(before.objects.revision, after.objects.revision) + 1))
+    since = Revision(min(before.objects.revision, after.objects.revision) + 1)
+    times = deletions(after.objects, keys.keys(), since)
+    if len(keys) == 1:  # the page shows no time for several
+        times |= {key: marked for key in keys if (marked := _marked_at(after.objects, key, since))}
     namespaces = {name: times.get(key) for key, name in keys.items()}
     brief = tuple(short_lived(before.objects, after.objects, namespace))
     volumes = tuple(answer.volumes)
     return Comparison(tuple(found), counts, answer.by_itself, volumes, namespaces, brief, answer.rollout_revisions)
+
+
+def _marked_at(objects: Objects, key: bytes, since: Revision) -> Moments | None:
+    """The deletionTimestamp of a namespace, if the history has it. Leases and Events only narrow that time down."""
+    for record in objects.source.records(Selection(key, seek=seek_among({key})), since):
+        if record.item.key == key and (seconds := deletion_time(record.item.value)):
+            time = stamp(datetime.fromtimestamp(seconds, UTC))
+            return Moments(time, time)
+    return None
 
 
 def _when(found: Moments | None, first: Moment, last: Moment) -> str:
