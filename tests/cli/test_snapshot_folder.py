@@ -15,6 +15,7 @@ import pyrage
 import pytest
 
 from backstay.backups.folder import survey
+from backstay.testing import Etcd
 from tests.support.backups.sample_repository import Cluster
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.commands.terminal import on_a_terminal
@@ -273,3 +274,22 @@ def test_the_advice_of_restore_for_a_file_without_its_hash_works(
         assert cli.run("restore", cron.folder, "--to", target) == 4
         assert f"`backstay snapshot restore {bare} --skip-hash-check --data-dir NEW`" in cli.err
     assert cli.run("snapshot", "restore", bare, "--skip-hash-check", "--data-dir", tmp_path / "new") == 0
+
+
+def test_for_doctor_a_missing_key_is_no_damage(cli: RepositoryCli, etcd: Etcd, tmp_path: Path) -> None:
+    def codes(*options: object) -> set[str]:
+        cli.run("doctor", "--only", "backups", "--backups", folder, "-o", "json", *options)
+        return {finding["code"] for finding in json.loads(cli.out)["findings"]} & {"backup-files", "backups-locked"}
+
+    folder, right, wrong = (tmp_path / name for name in ("own", "right.key", "wrong.key"))
+    folder.mkdir()
+    identity = pyrage.x25519.Identity.generate()
+    right.write_text(str(identity))
+    wrong.write_text(str(pyrage.x25519.Identity.generate()))
+    encrypted = ("--encrypt-to", identity.to_public(), "--endpoints", etcd.endpoint)
+    cli.json("snapshot", "rotate", folder, "--keep", "30d", *encrypted)
+    assert codes() == codes("--identity", wrong) == {"backups-locked"}
+    assert not codes("--identity", right)
+    (file,) = folder.glob("*.age")
+    os.truncate(file, file.stat().st_size - 1)
+    assert codes() == codes("--identity", right) == {"backup-files"}

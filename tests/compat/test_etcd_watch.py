@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -132,3 +133,20 @@ def test_two_looks_that_miss_their_deadline_send_an_alert(host: ProtectedHost) -
     with mock.patch(GATHER, side_effect=errors.COPY_LATE.error("no answer")):
         assert ["[checks-unfinished]" in alerts_of_run(host) for _ in range(3)] == [False, True, False]
     assert "no longer reports" in alerts_of_run(host)
+
+
+def test_an_accepted_warning_ends_for_doctor_and_the_watch_but_an_error_does_not(host: ProtectedHost) -> None:
+    doctor = ("doctor", "--only", "space")
+    with with_little_room():
+        assert "[disk-low]" in alerts_of_run(host)
+        assert (host.run(*doctor), host.run(*doctor, "--skip", "disk-low")) == (3, 0)
+        host.config.write_text(f'{host.config.read_text()}accept_warnings = ["disk-low", "disk-full", "quota-lwo"]\n')
+        assert "no longer reports" in alerts_of_run(host)
+        assert host.run(*doctor, "-v") == 0
+        assert re.search(r"ACCEPTED: .*\[disk-low\]", host.out)
+        assert "disk-full cannot be skipped or accepted" in host.err
+    with mock.patch.object(LocalHost, "disk", return_value=replace(DISK, available=0)):
+        assert "[disk-full]" in alerts_of_run(host)
+        assert host.run(*doctor) == 4
+    assert host.run("config", "check") == 2
+    assert "because it is an error" in host.out and 'write "quota-low"' in host.out

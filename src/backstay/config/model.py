@@ -77,6 +77,8 @@ class Cluster:
     """Whether `run` also watches the health of etcd."""
     notice_deletions: bool = field(default=True, metadata=setting(values.flag))
     """Whether `run` notices deleted namespaces and definitions, and saves their last state."""
+    accept_warnings: tuple[str, ...] = field(default=(), metadata=setting(values.warning_codes))
+    """The codes of the warnings that `doctor` and the watch leave out."""
 
     @property
     def places(self) -> Mapping[str, str]:

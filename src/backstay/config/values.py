@@ -404,6 +404,12 @@ def given_up(value: object) -> tuple[str, ...]:
     return list_of(value, lambda one: str(path(one)), "keys of etcd or paths, which begin with a slash")
 
 
+@accepts({**_LIST, "minItems": 0})
+def warning_codes(value: object) -> tuple[str, ...]:
+    """Codes of warnings. Only `config check` and `doctor` look them up, so that a wrong one stops no backup."""
+    return () if value == [] else list_of(value, str, "codes such as disk-low")
+
+
 @accepts(_LIST)
 def companion_recipients(value: object) -> tuple[str, ...]:
     """The only recipients that can read the companions."""

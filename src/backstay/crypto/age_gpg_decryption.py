@@ -17,6 +17,8 @@ from backstay.crypto.recipients import gpg_environment
 from backstay.errors.suggest import ROUTINE, suggest
 
 _CHUNK_BYTES = 1 << 20
+_WITHOUT_KEY = ("no matching keys", "no secret key", "pinentry", "no passphrase")
+"""How age and gpg say that a key or its passphrase is missing."""
 
 
 def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], where: str) -> None:
@@ -32,7 +34,7 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
     noted = _ErrorKeeper(target)
     try:
         pyrage.decrypt_io(source, noted, list(identities))
-    except pyrage.DecryptError as problem:
+    except (pyrage.DecryptError, OSError) as problem:  # damage after the header is an `OSError`
         if noted.failure is not None:
             raise noted.failure from None
         raise errors.DECRYPTION_FAILED.error(
@@ -71,6 +73,13 @@ def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str],
             raise errors.DECRYPTION_FAILED.error(
                 "gpg cannot decrypt the file", where=where, why=why, next_step=_about_gpg(why, where)
             )
+
+
+def lacks_key(problem: errors.BackstayError | None) -> bool:
+    """Whether a file stayed closed only for want of a key. Any other failure to decrypt may be damage."""
+    if isinstance(problem, errors.DecryptionFailed):
+        return not problem.why or any(phrase in problem.why.lower() for phrase in _WITHOUT_KEY)
+    return isinstance(problem, errors.GpgMissing)
 
 
 def _about_gpg(message: str, file: str) -> str:

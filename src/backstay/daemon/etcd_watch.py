@@ -76,7 +76,8 @@ class EtcdWatch:
 
         paths = StateDirectory(self.state).cluster(self.cluster.name)
         history = read_history(paths.etcd_history)
-        outcome = judge(gather_for_watch(self.reach(), history.samples, LocalHost(self.root), self.clock), history)
+        facts = gather_for_watch(self.reach(), history.samples, LocalHost(self.root), self.clock)
+        outcome = judge(replace(facts, accepted_codes=self.cluster.accept_warnings), history)
         try:
             rewrite(LocalDisk(), paths.etcd_history, json.dumps(to_json(outcome.history)).encode(), mode=0o600)
         except errors.BackstayError:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import assert_never
 
 from backstay.doctor import recovery
+from backstay.doctor.accepted_warnings import is_accepted
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.evidence import Background, Traces, evidence_beside, has_fast_disk, past_of, traces_of, unread_of
 from backstay.doctor.facts import Facts
@@ -58,6 +59,8 @@ class Diagnosis:
     background: Background = field(default_factory=Background)
     is_unfinished: bool = False
     """Whether a probe of this host has given no result, on which the cause or the advice depends."""
+    accepted: tuple[Finding, ...] = ()
+    """The warnings that a person has accepted. They are not among the `findings`."""
 
     @property
     def sentence(self) -> str:
@@ -73,9 +76,16 @@ def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
     return tuple(sorted(found, key=lambda finding: -finding.severity))
 
 
-def diagnose_with(checks: Sequence[Check], facts: Facts) -> Diagnosis:
-    """Run `checks`, and find the cause."""
-    diagnosis = diagnose(run_checks(checks, facts), facts, checks_members=quorum.members in checks)
+def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str] = ()) -> Diagnosis:
+    """Run `checks`, and find the cause. The `skipped` codes are accepted, like those of backstay.toml."""
+    findings = run_checks(checks, facts)
+    diagnosis = diagnose(findings, facts, checks_members=quorum.members in checks)
+    codes = {*skipped, *(() if facts.upgrade_to else facts.accepted_codes)}
+    if any(finding.severity is Severity.ERROR for finding in diagnosis.findings):
+        codes -= set(diagnosis.explains)  # an accepted warning may be the cause of this outage
+    if accepted := tuple(finding for finding in findings if is_accepted(finding, codes)):
+        others = (finding for finding in findings if finding not in accepted)
+        diagnosis = replace(diagnose(others, facts, checks_members=quorum.members in checks), accepted=accepted)
     fine = sound_subjects(checks, facts)
     background = background_for(diagnosis.cause, diagnosis.sentence, facts.vitals, [traces_of(facts)], fine)
     return replace(diagnosis, background=background)

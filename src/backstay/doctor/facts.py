@@ -357,6 +357,7 @@ class Facts:
     backups: Maybe[tuple[BackupFacts, ...]] = ()
     named_backups: tuple[Path, ...] = ()
     """The directories of --backups, which `recover` does not search."""
+    accepted_codes: tuple[str, ...] = ()
     named_files: Maybe[tuple[tuple[Path, Survey], ...]] = ()
     """The verification of each file in these directories."""
     backup_troubles: Maybe[tuple[Finding, ...]] = ()

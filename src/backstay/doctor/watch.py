@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.doctor.accepted_warnings import acceptable, is_accepted
 from backstay.doctor.facts import Facts
 from backstay.doctor.subjects import disk, process, quorum, quota, stalls, tls
 from backstay.doctor.vitals.ailments import find_ailments
@@ -62,6 +63,8 @@ def judge(facts: Facts, history: WatchHistory) -> Outcome:
     pending = []
     sightings = {}
     for finding, patience in _troubles(facts):
+        if is_accepted(finding, facts.accepted_codes):
+            continue
         key = f"{finding.code} {finding.subject}"
         first = min(now, history.sightings[key].first) if key in history.sightings else now
         sightings[key] = Sighting(first=first, last=now, free_bytes=_room(finding.code, sample))
@@ -73,6 +76,7 @@ def judge(facts: Facts, history: WatchHistory) -> Outcome:
     undecided = {key.partition(" ")[0] for key in (*settling, *sightings)}
     if facts.live is None or not facts.live.statuses:
         undecided |= _OF_DATABASE | _codes(quorum.MEMBER_UNREACHABLE, *stalls.KINDS.values())
+    undecided -= acceptable(facts.accepted_codes)
     return Outcome(
         findings=tuple(sorted(findings, key=lambda finding: -finding.severity)),
         undecided=frozenset(undecided - {finding.code for finding in findings}),

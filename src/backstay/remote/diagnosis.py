@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import assert_never
 
+from backstay.doctor.accepted_warnings import is_accepted
 from backstay.doctor.checks import ALL
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.diagnosis import (
@@ -90,6 +91,9 @@ class HostDiagnosis:
     needs_other_hosts: bool = False
     """Whether the advice of this host is a recovery, or a look at another host."""
     findings: tuple[Finding, ...] = ()
+    accepted: tuple[Finding, ...] = ()
+    accepted_codes: tuple[str, ...] = ()
+    """`accept_warnings` in the backstay.toml of this host."""
     seen: MemberState | None = None
     """Its member, for the verdict."""
     vitals: tuple[Vitals, ...] = ()
@@ -113,7 +117,13 @@ class ClusterDiagnosis:
 
 
 def examine_host(
-    session: Session, name: str, checks: tuple[str, ...], login: Login, data_dir: Path | None, examined_hosts: int
+    session: Session,
+    name: str,
+    checks: tuple[str, ...],
+    login: Login,
+    data_dir: Path | None,
+    examined_hosts: int,
+    skipped: tuple[str, ...],
 ) -> HostDiagnosis:
     """Runs on the host: `doctor` with these checks. Changes nothing."""
     host, environment = session.host, session.environment
@@ -133,7 +143,7 @@ def examine_host(
             else failure
         )
     own_checks = [check for check in ALL if check.name in checks and check is not stalls.stalls]
-    diagnosis = diagnose_with(own_checks, facts)
+    diagnosis = diagnose_with(own_checks, facts, skipped)
     state, command = _state_of(facts), diagnosis.next_command
     is_recovery = any(suggests(text, "recover") for text in (command, diagnosis.decision))
     needs_other_hosts = state == EMPTY or command.is_remote or is_recovery
@@ -158,6 +168,8 @@ def examine_host(
         if state != API_SERVER_ONLY
         else None,
         findings=diagnosis.findings,
+        accepted=diagnosis.accepted,
+        accepted_codes=facts.accepted_codes,
         vitals=facts.vitals,
         fine=sound_subjects(own_checks, facts),
         traces=traces_of(facts),
@@ -166,24 +178,26 @@ def examine_host(
 
 
 def examine_all(
-    hosts: Hosts, checks: tuple[str, ...], login: Login, data_dir: Path | None = None
+    hosts: Hosts, checks: tuple[str, ...], login: Login, data_dir: Path | None = None, skipped: tuple[str, ...] = ()
 ) -> list[HostDiagnosis]:
     """Examine all hosts at once."""
     answers: Mapping[str, HostDiagnosis | BackstayError] = {
         **hosts.unreachable,
-        **hosts.attempt(lambda host: host.call(examine_host, host.name, checks, login, data_dir, len(hosts.names))),
+        **hosts.attempt(
+            lambda host: host.call(examine_host, host.name, checks, login, data_dir, len(hosts.names), skipped)
+        ),
     }
     return [_failure(name, row) if isinstance(row := answers[name], BackstayError) else row for name in hosts.names]
 
 
 def diagnose_cluster(
-    hosts: Hosts, checks: tuple[str, ...], login: Login, data_dir: Path | None = None
+    hosts: Hosts, checks: tuple[str, ...], login: Login, data_dir: Path | None = None, skipped: tuple[str, ...] = ()
 ) -> ClusterDiagnosis:
     """One answer for all hosts."""
     selection = fragment("{}{}", hosts.option, options("--data-dir", [data_dir] if data_dir else []))
-    rows = _with_links(examine_all(hosts, checks, login, data_dir), hosts, data_dir)
+    rows = _with_links(examine_all(hosts, checks, login, data_dir, skipped), hosts, data_dir)
     diagnosis = conclude(rows, selection, unfinished_work(last_progress(hosts).values()))
-    diagnosis = with_stalls(diagnosis, _look_by_ssh)
+    diagnosis = with_stalls(diagnosis, _look_by_ssh, skipped)
     if diagnosis.severity is not Severity.ERROR and (skew := hosts.clock_problem()) is not None:
         return ClusterDiagnosis(
             cause=skew.kind.code,
@@ -237,7 +251,9 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
             assert_never(verdict)
 
 
-def with_stalls(diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailment], str]) -> ClusterDiagnosis:
+def with_stalls(
+    diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailment], str], skipped: Sequence[str] = ()
+) -> ClusterDiagnosis:
     """Add why the cluster is slow or unstable, to the row of the ill member. `look` gives the command that shows more. Pure."""
     views = sorted(
         ((one, row.host) for row in diagnosis.hosts for one in row.vitals), key=lambda view: view[0].is_local
@@ -254,6 +270,9 @@ def with_stalls(diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailm
             explained += (stalls.unstable.cause,)  # a slow member has answered too late for one host
         finding, home = stalls.finding_of(ailment), homes.get(ailment.member.id) if ailment.member else None
         row = rows[home or views[-1][1]]
+        if diagnosis.severity is not Severity.ERROR and is_accepted(finding, (*skipped, *row.accepted_codes)):
+            rows[row.host] = replace(row, accepted=(*row.accepted, finding))
+            continue
         row = replace(row, findings=(*row.findings, finding), severity=max(row.severity, finding.severity))
         if ailment.course is not Course.OVER:
             cause, sentence = ailment.cause.value, f"{stalls.summary_of(ailment)} ({finding.evidence})"

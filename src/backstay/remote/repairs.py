@@ -29,6 +29,7 @@ class RepairRequest:
 
     checks: tuple[str, ...]
     login: Login
+    skipped: tuple[str, ...] = ()
     data_dir: Path | None = None
     cause: str = ""
     is_unattended: bool = False
@@ -99,7 +100,7 @@ def _plan(session: Session, request: RepairRequest) -> tuple[Executor, Plan | No
     def examine(*, is_repairing: bool = True) -> tuple[Facts, Diagnosis]:
         facts = gather(search, host, session.clock, session.watch())
         facts = replace(facts, open_repair="") if is_repairing else facts
-        return facts, diagnose_with([check for check in ALL if check.name in request.checks], facts)
+        return facts, diagnose_with([check for check in ALL if check.name in request.checks], facts, request.skipped)
 
     facts, diagnosis = examine(is_repairing=False)
     machine = Machine(host, session.disk, session.clock, facts.options)

@@ -143,6 +143,8 @@ OWN = frozenset({"10.0.0.1"})
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 _TRUNCATED = SnapshotFile(Path("/backup/monday.db"), 10, NOW, TimeSource.FILE, NOW, Outcome.DAMAGED)
 
+_LOCKED = replace(_TRUNCATED, outcome=Outcome.UNREADABLE, error=errors.DECRYPTION_FAILED.error("no identity"))
+
 TRIGGERS: dict[str, Callable[[], Facts]] = {
     "no-installation": lambda: facts(
         discovery=Discovery((), None, (), ("/etc/kubernetes/manifests/etcd.yaml",)), installation=None, live=None
@@ -278,6 +280,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "backup-failing": lambda: facts(backup_troubles=(ATTEMPT_FAILED.at("far", "target-full"),)),
     "keys-gone": lambda: facts(earlier=EarlierHistory(900, "5d1c-2 in near", "many keys are gone", "near@5d1c-2")),
     "backup-files": lambda: facts(named_files=((Path("/backup"), Survey((_TRUNCATED,), ())),)),
+    "backups-locked": lambda: facts(named_files=((Path("/backup"), Survey((_LOCKED,), ())),)),
     "backup-old": lambda: backups((2 * DAY, 200 << 20, "")),
     "backup-invalid": lambda: backups((HOUR, 10, "it has no SHA-256 at its end")),
     "key-large": lambda: facts(large_keys=(LargeKey("/registry/configmaps/default/big", 900 << 10, Path("/backup/x.db")),)),

@@ -260,3 +260,11 @@ def test_a_proxy_is_not_a_member(proxy: str, tmp_path: Path) -> None:
         file.parent.mkdir(parents=True)
         file.write_text(content)
     assert (discover(tmp_path).found, discover(tmp_path).findings) == ((), ())
+
+
+def test_with_several_hosts_a_host_can_accept_its_slow_disk() -> None:
+    sound = {"cause": "none", "sentence": "", "severity": Severity.NOTE}
+    members = watched(Counters(syncs=21, syncs_over_250ms=21))
+    row = HostDiagnosis(host="cp3", vitals=members, accepted_codes=("slow-disk",), **sound)
+    said = with_stalls(ClusterDiagnosis(hosts=(row,), **sound), lambda row, ailment: "")
+    assert (said.cause, said.severity, said.hosts[0].accepted[0].code) == ("none", Severity.NOTE, "slow-disk")

@@ -13,7 +13,8 @@ from backstay import errors
 from backstay.backups.folder.clusters import Cluster, ClusterSorter
 from backstay.backups.folder.scan import Candidate, FileRole, find_candidates, series_of
 from backstay.backups.folder.timestamps import CLOCK_SKEW, TimeSource, UnclearDate, dated_path
-from backstay.backups.plain.destination import assessment_beside, is_extra_file
+from backstay.backups.plain.destination import assessment_beside, flaw_beside, is_extra_file
+from backstay.crypto.age_gpg_decryption import lacks_key
 from backstay.errors.findings import Finding, Severity
 from backstay.snapshot.opened import Unpacking, open_store
 from backstay.snapshot.verify import Level, verify
@@ -74,6 +75,11 @@ class SnapshotFile:
     def is_usable(self) -> bool:
         """Whether the file was verified, and has no error."""
         return self.outcome in (Outcome.GOOD, Outcome.USABLE)
+
+    @property
+    def is_locked(self) -> bool:
+        """Whether the file is encrypted, and no key for it is at hand."""
+        return lacks_key(self.error)
 
     @property
     def is_dated(self) -> bool:
@@ -146,6 +152,16 @@ def survey(
         return survey(sources, unpacking, now, level=level, etcd_version=etcd_version)
     beside = tuple(candidate.path for candidate in found if candidate.kind is FileRole.BESIDE)
     return Survey(tuple(reversed(files)), sorter.clusters(), beside)
+
+
+def with_hashes_compared(found: Survey) -> Survey:
+    """`found`, in which a locked file is damaged if it differs from the record beside it."""
+
+    def compared(file: SnapshotFile) -> SnapshotFile:
+        flaw = flaw_beside(file.path) if file.is_locked else ""
+        return replace(file, outcome=Outcome.DAMAGED, why=flaw, error=None) if flaw else file
+
+    return replace(found, files=tuple(map(compared, found.files)))
 
 
 _OUTCOME_OF_ROLE = {

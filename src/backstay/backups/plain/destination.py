@@ -28,6 +28,7 @@ from backstay.backups.plain.metadata_file import (
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.blobs import BlobStore
 from backstay.blobs.interface import Blob, Content, read_all
+from backstay.blobs.local import LocalStore
 from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
 from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.policy.plain_retention import BackupFile, Whose
@@ -181,6 +182,17 @@ def is_extra_file(file: Path) -> bool:
         return is_extra(read_small(Path(record_name(str(file)))))
     except OSError:
         return False
+
+
+def flaw_beside(file: Path) -> str:
+    """How a local `file` differs from the record beside it; empty without a record. That needs no key."""
+    try:
+        record = decode_record(read_small(Path(record_name(str(file)))))
+    except OSError:
+        return ""
+    if not isinstance(record, BackupRecord) or record.file != file.name:
+        return ""
+    return _flaw_of_file(LocalStore(file.parent), record)
 
 
 def comparison_at(destination: Destination, backup: str) -> RecordedComparison:

@@ -13,6 +13,7 @@ import click
 
 from backstay import errors
 from backstay.cli import invocation
+from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
@@ -33,6 +34,7 @@ from backstay.doctor.rule import Check
 from backstay.doctor.subjects import releases, stalls
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
+from backstay.errors.findings import catalogue
 from backstay.errors.known_values import owning_etcd
 from backstay.host import LocalHost
 from backstay.host.manual import ManualHost
@@ -76,7 +78,12 @@ NAMES = {check.name: check for check in ALL}
 @click.option(
     "--only", default="", metavar="CHECKS", help=f"Run only these checks, comma-separated: {', '.join(NAMES)}."
 )
-@click.option("--skip", default="", metavar="CHECKS", help="Run all checks except these, comma-separated.")
+@click.option(
+    "--skip",
+    default="",
+    metavar="CHECKS",
+    help="Leave out these checks, or the warnings with these codes, comma-separated.",
+)
 @click.option(
     "--data-dir",
     type=click.Path(path_type=Path),
@@ -135,19 +142,24 @@ def command(
     one plan, one after the other.
 
     The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
+    To accept a warning for good, add its code to `accept_warnings` of the cluster in backstay.toml.
 
     For the state of scheduled backups, use `backstay status`.
     """
     _refuse_wrong_usage(before_upgrade, fix=fix, cause=cause, undo=undo)
+    skipped = _skipped_codes(skip)
+    output.report_unacceptable(call, skipped)
     checks = (releases.upgrade,) if before_upgrade else selected(only, skip)
     if statefulset is not None:
         from backstay.cli.commands.doctor_statefulset import examine_statefulset
 
-        return examine_statefulset(call, statefulset, checks, connection, fix=fix)
+        return examine_statefulset(call, statefulset, checks, connection, skipped=skipped, fix=fix)
     if host_names is not None:
         from backstay.cli.commands.doctor_hosts import examine_hosts
 
-        return examine_hosts(call, host_names, checks, connection, data_dir=data_dir, fix=fix, cause=cause)
+        return examine_hosts(
+            call, host_names, checks, connection, skipped=skipped, data_dir=data_dir, fix=fix, cause=cause
+        )
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment)) if snapshot or data_dir else host_to_examine(connection, environment)
     if (fix or undo) and not call.dry_run:
@@ -173,7 +185,7 @@ def command(
 
         with owning_etcd(isinstance(host, ManualHost)):
             facts = gather(find, host, call.clock, progress)
-            diagnosis = diagnose_with(checks, facts)
+            diagnosis = diagnose_with(checks, facts, skipped)
         if checks:
             _log.info(
                 "the cause is `%s`; findings: %s", diagnosis.cause, [finding.code for finding in diagnosis.findings]
@@ -186,6 +198,7 @@ def command(
 
     with call.progress() as progress:
         facts, diagnosis = examine(progress)
+    output.report_unacceptable(call, facts.accepted_codes)
     executor = Executor(
         Machine(host, LocalDisk(), call.clock, facts.options),
         examine_during_repair,
@@ -229,10 +242,27 @@ def command(
 
 def selected(only: str, skip: str) -> tuple[Check, ...]:
     """The checks that the flags select. Raises `USAGE` for an unknown name."""
-    wanted, unwanted = ([name for part in text.split(",") if (name := part.strip())] for text in (only, skip))
-    if unknown := [name for name in (*wanted, *unwanted) if name not in NAMES]:
+    wanted, unwanted = _names_in(only), _names_in(skip)
+    if unknown := [name for name in wanted if name not in NAMES]:
         raise errors.USAGE.error(f"doctor has no check {unknown[0]!r}", next_step=f"the checks are {', '.join(NAMES)}")
     return tuple(check for check in ALL if (not wanted or check.name in wanted) and check.name not in unwanted)
+
+
+def _skipped_codes(skip: str) -> tuple[str, ...]:
+    """The codes of findings in --skip. Raises `USAGE` for a word that is neither a code nor a check."""
+    codes = tuple(name for name in _names_in(skip) if name not in NAMES)
+    if not catalogue().keys() >= set(codes):
+        load_findings()
+    if unknown := [code for code in codes if code not in catalogue()]:
+        raise errors.USAGE.error(
+            f"doctor has no check or warning {unknown[0]!r}",
+            next_step=f"-v shows the code of each warning; the checks are {', '.join(NAMES)}",
+        )
+    return codes
+
+
+def _names_in(text: str) -> list[str]:
+    return [name for part in text.split(",") if (name := part.strip())]
 
 
 def _refuse_wrong_usage(before_upgrade: str, *, fix: bool, cause: str, undo: bool) -> None:

@@ -12,7 +12,15 @@ from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.options.hosts import administrator_of, connected_hosts, refuse_other_options
 from backstay.cli.options.shared import ask_password
-from backstay.cli.output.diagnosis import background_data, background_lines, labelled, report_no_repair, warning_text
+from backstay.cli.output.diagnosis import (
+    accepted_text,
+    background_data,
+    background_lines,
+    labelled,
+    report_no_repair,
+    report_unacceptable,
+    warning_text,
+)
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.tables import columns, printable
 from backstay.doctor.diagnosis import NONE, main_warning
@@ -27,6 +35,16 @@ from backstay.remote.repairs import HostRepair, RepairRequest, lock_hosts, plan_
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.telemetry import Progress
 
+_INTERNAL_FIELDS = (
+    "next_command_by_ssh",
+    "needs_other_hosts",
+    "seen",
+    "vitals",
+    "fine",
+    "traces",
+    "is_unfinished",
+    "accepted_codes",
+)
 _STATUSES = {Severity.ERROR: ExitStatus.VERIFICATION_FAILED, Severity.WARNING: ExitStatus.WARNINGS}
 
 
@@ -36,6 +54,7 @@ def examine_hosts(
     checks: Sequence[Check],
     connection: ConnectionSettings,
     *,
+    skipped: tuple[str, ...],
     data_dir: Path | None,
     fix: bool,
     cause: str,
@@ -49,11 +68,13 @@ def examine_hosts(
         if fix and not call.dry_run:
             lock_hosts(hosts, administrator_of(call))
         if fix:
-            request = RepairRequest(checks=names, login=login, data_dir=data_dir, cause=cause, is_unattended=call.yes)
+            request = RepairRequest(
+                checks=names, skipped=skipped, login=login, data_dir=data_dir, cause=cause, is_unattended=call.yes
+            )
             repairs = confirm_and_repair(
                 call, hosts, plan_repairs(hosts, list(hosts.connected), request), request, progress
             )
-        diagnosis = diagnose_cluster(hosts, names, login, data_dir)
+        diagnosis = diagnose_cluster(hosts, names, login, data_dir, skipped)
     if fix and not repairs:
         report_no_repair(call, cause, diagnosis.cause, has_repair=any(row.repair for row in diagnosis.hosts))
     return show_diagnosis(call, diagnosis, repairs)
@@ -87,6 +108,7 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[Ho
         "hosts": [_row_plain(row) for row in diagnosis.hosts],
         "repairs": [asdict(repair) for repair in repairs],
     }
+    report_unacceptable(call, {code for row in diagnosis.hosts for code in row.accepted_codes})
     call.show(data, lambda: _text(diagnosis, repairs, verbose=call.reporting.verbose))
     if any(repair.state and repair.state.is_undo for repair in repairs):
         return ExitStatus.VERIFICATION_FAILED
@@ -94,18 +116,17 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[Ho
 
 
 def _row_plain(row: HostDiagnosis) -> dict[str, object]:
-    fields = {
-        name: value
-        for name, value in asdict(row).items()
-        if name not in ("next_command_by_ssh", "needs_other_hosts", "seen", "vitals", "fine", "traces", "is_unfinished")
+    fields = {name: value for name, value in asdict(row).items() if name not in _INTERNAL_FIELDS}
+    return {
+        **fields,
+        "severity": row.severity.name.lower(),
+        "findings": findings_plain(row.findings),
+        "accepted": findings_plain(row.accepted),
     }
-    return {**fields, "severity": row.severity.name.lower(), "findings": findings_plain(row.findings)}
 
 
 def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose: bool) -> str:
-    details = [
-        f"{printable(row.host)}:\n{findings_table(row.findings)}" for row in diagnosis.hosts if verbose and row.findings
-    ]
+    details = [f"{printable(row.host)}:\n{text}" for row in diagnosis.hosts if verbose and (text := _details(row))]
     rows = [(row.host, row.member or "-", row.state, row.revision or "-", _problem(row)) for row in diagnosis.hosts]
     label = "OK" if diagnosis.cause == NONE else "CAUSE"
     done = [f"{one.host}: {one.state or 'not changed'}: {one.proof}" for one in repairs if one.proof]
@@ -120,6 +141,11 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
     if diagnosis.next_command:
         answer.append(f"NEXT:  {diagnosis.next_command}")
     return "\n\n".join([*details, columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows), "\n".join(answer)])
+
+
+def _details(row: HostDiagnosis) -> str:
+    accepted = accepted_text(row.accepted_codes, row.accepted, row.findings)
+    return "\n".join(filter(None, (findings_table(row.findings), accepted)))
 
 
 def _problem(row: HostDiagnosis) -> str:

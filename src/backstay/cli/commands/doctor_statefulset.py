@@ -21,7 +21,13 @@ from backstay.resolve.connection_options import ConnectionSettings
 
 
 def examine_statefulset(
-    call: Call, target: Target, checks: Sequence[Check], connection: ConnectionSettings, *, fix: bool
+    call: Call,
+    target: Target,
+    checks: Sequence[Check],
+    connection: ConnectionSettings,
+    *,
+    skipped: tuple[str, ...],
+    fix: bool,
 ) -> int:
     """Show the diagnosis, and return the exit status."""
     refuse_other_options((*OPTIONS, "--only", "--skip", "--user", "--password", "--fix"), "--statefulset")
@@ -36,13 +42,13 @@ def examine_statefulset(
         hosts, repairs = volumes.hosts, list[HostRepair]()
         if fix and not call.dry_run:
             lock_hosts(hosts, administrator_of(call))
-        diagnosis = diagnose_statefulset(volumes, names, login)
+        diagnosis = diagnose_statefulset(volumes, names, login, skipped)
         if fix and diagnosis.cause == quota.exceeded.cause:  # the other repairs change files of a machine
             request = RepairRequest(checks=tuple(check.name for check in CHECKS), login=login, is_unattended=True)
             planned = plan_repairs(hosts, list(hosts.connected)[:1], request)
             repairs = confirm_and_repair(call, hosts, planned, request, progress)
         if repairs and not call.dry_run:
-            diagnosis = diagnose_statefulset(volumes, names, login)
+            diagnosis = diagnose_statefulset(volumes, names, login, skipped)
         elif fix and not repairs:
             call.reporting.note("--fix has nothing to repair here")
     return show_diagnosis(call, diagnosis, repairs, repair=asdict(repairs[0]) if repairs else None)

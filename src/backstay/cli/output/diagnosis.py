@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from backstay.cli.context import Call
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import from_here, paragraph, width, wrapped
 from backstay.cli.output.tables import printable
+from backstay.doctor.accepted_warnings import acceptable, why_not_acceptable
 from backstay.doctor.diagnosis import NONE, UNKNOWN, Diagnosis, main_warning
 from backstay.doctor.evidence import Background
 from backstay.doctor.facts import Facts
@@ -57,8 +58,24 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     answer += labelled("TO DO" if diagnosis.decision else "NOTE", task, max(4, MOST_LINES - 1 - len(answer)))
     answer += [f"NEXT:  {command}"] if command else []
     places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
-    details = (places, findings_table(diagnosis.findings)) if verbose else ()
+    accepted = accepted_text(facts.accepted_codes, diagnosis.accepted, diagnosis.findings)
+    details = (places, findings_table(diagnosis.findings), accepted) if verbose else ()
     return "\n\n".join(filter(None, (*details, "\n".join(answer))))
+
+
+def accepted_text(codes: Collection[str], accepted: Sequence[Finding], shown: Sequence[Finding]) -> str:
+    """A line for each `accepted` warning, and for each of the accepted `codes` that was not found."""
+    absent = acceptable(codes) - {finding.code for finding in (*accepted, *shown)}
+    lines = [f"{finding.sentence} [{finding.code}]" for finding in accepted]
+    lines += [f"not found now [{code}]" for code in sorted(absent)]
+    return "\n".join(paragraph(printable(f"ACCEPTED: {line}")) for line in lines)
+
+
+def report_unacceptable(call: Call, codes: Iterable[str]) -> None:
+    """Say which of the `codes` of --skip or `accept_warnings` have no effect."""
+    for code in sorted(set(codes)):
+        if why := why_not_acceptable(code):
+            call.reporting.warn(f"{code} cannot be skipped or accepted, because {why}")
 
 
 def _proof_text(proof: Finding | None) -> str:
@@ -148,6 +165,7 @@ def as_data(
         "looked_at": list(facts.looked_at),
         "checks": [check.name for check in checks],
         "findings": findings_plain(diagnosis.findings),
+        "accepted": findings_plain(diagnosis.accepted),
         "plan": _steps(planned) if planned is not None else [],
         "prevention": (planned.prevention if planned is not None else "") or None,
         "outcome": {name: str(value) for name, value in outcome._asdict().items()} if outcome is not None else None,

@@ -17,7 +17,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from backstay.backups.folder.scan import has_snapshots
-from backstay.backups.folder.survey import Survey, survey
+from backstay.backups.folder.survey import Survey, survey, with_hashes_compared
 from backstay.backups.restore.backup_files import BackupFacts, BackupFile
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, LargeKey, StoredFacts
 from backstay.doctor.probes import store
@@ -36,6 +36,7 @@ from backstay.snapshot.opened import Unpacking, open_file
 from backstay.sources import Selection, key_text
 from backstay.sources.live import LiveSource
 from backstay.sources.open import open_direct
+from backstay.telemetry import SilentProgress
 from backstay.text.values import Revision
 from backstay.verdict.state import FIRST_REVISION
 
@@ -44,10 +45,11 @@ COMPARED_FILES = 5
 LARGE_BYTES = 512 << 10
 
 
-def verify_named(facts: Facts) -> tuple[tuple[Path, Survey], ...]:
+def verify_named(facts: Facts, unpacking: Unpacking | None) -> tuple[tuple[Path, Survey], ...]:
     """Verify every file in the directories of --backups. Other directories get only the quick check of `backup_files`."""
     folders = (path for path in facts.named_backups if not is_below(path, facts.silent_mounts) and has_snapshots(path))
-    return tuple((folder, survey([folder], Unpacking(), facts.now)) for folder in folders)
+    silent = replace(unpacking or Unpacking(), progress=SilentProgress())
+    return tuple((folder, with_hashes_compared(survey([folder], silent, facts.now))) for folder in folders)
 
 
 def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tuple[LargeKey, ...]:

@@ -78,6 +78,7 @@ class Search:
     seen: tuple[Survivor, ...] = ()
     takes_vitals: bool = False
     samples: tuple[Sample, ...] = ()
+    accepted_codes: tuple[str, ...] = ()
 
 
 def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progress) -> Facts:
@@ -98,6 +99,7 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
         remembered_members=search.remembered_members,
         former_members=search.former_members,
         samples=search.samples,
+        accepted_codes=search.accepted_codes,
     )
     if search.discovery is None:
         patient = probes if facts.silent_mounts else Probes(math.inf)
@@ -148,7 +150,9 @@ def _of_host(
             "the backups", lambda: backup_files.look(host, directories, installed.data_dir, silent)
         ),
         "named_files": probes.start(
-            "the files of --backups", lambda: backups.verify_named(installed), _verify_command(search.named_backups)
+            "the files of --backups",
+            lambda: backups.verify_named(installed, search.unpacking),
+            _verify_command(search.named_backups),
         ),
         "breaks": probes.start("the holds in the repositories", search.read_breaks, _STATUS, calls_program=True),
         "backup_troubles": probes.start("the state of the backups", search.read_troubles, _STATUS, calls_program=True),

@@ -71,6 +71,13 @@ BACKUP_FILES = declare(
     "another cluster.",
     "run `sudo backstay verify DIR`, which says what is wrong with each file",
 )
+BACKUPS_LOCKED = declare(
+    "backups-locked",
+    Severity.NOTE,
+    "Files in a directory of --backups are encrypted, and doctor has no key for them. It could only compare them with the SHA-256 "
+    "in their .json, if they have one.",
+    "verify them where the key is; for files of age, add --identity FILE",
+)
 ON_DATA_DISK = declare(
     "backups-on-data-disk",
     Severity.NOTE,
@@ -93,13 +100,17 @@ def _named_files(facts: Facts) -> Iterator[Finding]:
         bad = [
             f"{file.path.relative_to(folder)} ({'other cluster' if found.is_foreign(file) else file.outcome.value})"
             for file in found.files
-            if not file.is_usable or found.is_foreign(file)
+            if not (file.is_usable or file.is_locked) or found.is_foreign(file)
         ]
         if bad:
             more = f" and {len(bad) - _MOST_NAMED} more" if len(bad) > _MOST_NAMED else ""
             evidence = f"{len(bad)} of {len(found.files)} files: {', '.join(bad[-_MOST_NAMED:])}{more}"
             remedy = advice("`{}` says what is wrong with each file", suggest(OWN, "sudo backstay verify {}", folder))
             yield BACKUP_FILES.at(str(folder), evidence, remedy=remedy)
+        if locked := sum(file.is_locked for file in found.files):
+            yield BACKUPS_LOCKED.at(
+                str(folder), f"{locked} of {len(found.files)} files need a key, and were not opened"
+            )
 
 
 @check("backups", "age and state of the newest backup")

@@ -58,10 +58,12 @@ _TASKS = {
 }
 
 
-def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) -> ClusterDiagnosis:
+def diagnose_statefulset(
+    volumes: Volumes, checks: Sequence[str], login: Login, skipped: tuple[str, ...]
+) -> ClusterDiagnosis:
     """One answer for all pods."""
     names = tuple(check.name for check in CHECKS if check.name in checks)
-    found = [_with_log(row, volumes) for row in _examine_pods(volumes, names, login)]
+    found = [_with_log(row, volumes) for row in _examine_pods(volumes, names, login, skipped)]
     rows = tuple(_for_pod(with_removal(row, found), volumes) for row in found)
     diagnosis = conclude(rows, volumes.target.option, unfinished_work(last_progress(volumes.hosts).values()))
     if diagnosis.cause == NONE and volumes.cronjob and all(row.revision == FIRST_REVISION for row in rows):
@@ -72,7 +74,7 @@ def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) 
             next_command=suggest(OWN, "backstay recover {}", volumes.target.option),
             severity=Severity.WARNING,
         )
-    return with_stalls(diagnosis, partial(_look_at_pod, volumes))
+    return with_stalls(diagnosis, partial(_look_at_pod, volumes), skipped)
 
 
 def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagnosis:
@@ -88,19 +90,21 @@ def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagn
     )
 
 
-def _examine_pods(volumes: Volumes, checks: tuple[str, ...], login: Login) -> list[HostDiagnosis]:
+def _examine_pods(
+    volumes: Volumes, checks: tuple[str, ...], login: Login, skipped: tuple[str, ...]
+) -> list[HostDiagnosis]:
     """A row for each pod. They are examined at once, because each Job waits for a member without a quorum.
 
     With a password, one pod at a time: each Job logs in at all members, and pods often have only a fraction of a processor.
     """
     if login.user or any(state.has_password for state in volumes.states.values()):
-        return [_examine(volumes.hosts, pod, checks, login) for pod in volumes.hosts.names]
-    return examine_all(volumes.hosts, checks, login)
+        return [_examine(volumes.hosts, pod, checks, login, skipped) for pod in volumes.hosts.names]
+    return examine_all(volumes.hosts, checks, login, skipped=skipped)
 
 
-def _examine(hosts: Hosts, pod: str, checks: tuple[str, ...], login: Login) -> HostDiagnosis:
+def _examine(hosts: Hosts, pod: str, checks: tuple[str, ...], login: Login, skipped: tuple[str, ...]) -> HostDiagnosis:
     connected = {name: host for name, host in hosts.connected.items() if name == pod}
-    (row,) = examine_all(replace(hosts, names=(pod,), connected=connected), checks, login)
+    (row,) = examine_all(replace(hosts, names=(pod,), connected=connected), checks, login, skipped=skipped)
     return row
 
 

@@ -132,6 +132,7 @@ def search_for(
         last_backups=last_backups,
         remembered_members=remembered_members(remembered),
         former_members=former_members(remembered),
+        accepted_codes=cluster.accept_warnings if cluster else (),
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
         samples=read_history(StateDirectory(access.state_directory).cluster(cluster.name).etcd_history).samples
         if cluster

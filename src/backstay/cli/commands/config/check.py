@@ -14,9 +14,10 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
 from backstay.config.model import Configuration
 from backstay.config.parser import Reading, check_file, text_with_newlines
-from backstay.config.problems import Mistake
+from backstay.config.problems import Mistake, nearest
 from backstay.config.toml_lines import line_of, lines_of_keys
 from backstay.errors import ExitStatus
+from backstay.errors.findings import catalogue
 from backstay.errors.suggest import OWN, suggest
 from backstay.policy.effect import burst_warning
 from backstay.text.plural import counted
@@ -59,9 +60,11 @@ def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
 
 def _checked(path: Path, call: Call) -> Reading:
     reading = check_file(path)
-    if reading.configuration is not None and (mistakes := tuple(_wrong_keys(path, reading.configuration, call))):
+    if reading.configuration is None:
+        return reading
+    if mistakes := (*_wrong_keys(path, reading.configuration, call), *_wrong_codes(path, reading.configuration)):
         return Reading(configuration=None, mistakes=mistakes)
-    for cluster in reading.configuration.clusters.values() if reading.configuration is not None else ():
+    for cluster in reading.configuration.clusters.values():
         if burst := burst_warning(cluster.tier):
             call.reporting.warn(f"{path}: {cluster.name}: {burst}")
     return reading
@@ -91,6 +94,29 @@ def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterato
                 problem=f"{configuration.repositories[name].identity} does not open this repository",
                 expected=f"the key of a recipient that `{suggest(OWN, 'backstay recipient list {}', name)}` shows",
                 suggestion="name such a key, or add this one with `backstay recipient add`",
+            )
+
+
+def _wrong_codes(path: Path, configuration: Configuration) -> Iterator[Mistake]:
+    """The codes in `accept_warnings` that have no effect."""
+    codes = [(cluster.name, code) for cluster in configuration.clusters.values() for code in cluster.accept_warnings]
+    if not codes:
+        return
+    from backstay.cli.commands.explain.finding_modules import load_findings
+    from backstay.doctor.accepted_warnings import acceptable, why_not_acceptable
+
+    load_findings()
+    lines = lines_of_keys(text_with_newlines(path.read_bytes()))
+    for cluster, code in codes:
+        if why := why_not_acceptable(code):
+            key = ("clusters", cluster, "accept_warnings")
+            meant = "" if code in catalogue() else nearest(code, acceptable(catalogue()))
+            yield Mistake(
+                line=line_of(lines, key),
+                key=".".join(key),
+                problem=f"{code} cannot be accepted, because {why}",
+                expected=f"the code of a warning, as `{suggest(OWN, 'sudo backstay doctor -v')}` shows it",
+                suggestion=f'write "{meant}"' if meant else "remove this code",
             )
 
 

@@ -1,0 +1,41 @@
+"""The warnings that a person has accepted, with `accept_warnings` in backstay.toml or with `doctor --skip CODE`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from backstay.errors.findings import Finding, Severity, catalogue
+
+NEVER_ACCEPTED = {
+    "it reports a failed backup": (
+        *("backup-failing", "attempt-failed", "run-killed", "unit-failed", "host-silent", "trouble-open"),
+        *("copy-behind", "copy-unreachable", "archive-behind", "archive-failing"),
+        *("backup-unreadable", "backup-incomplete", "keys-changed", "snapshot-stale"),
+    ),
+    "it reports lost data": ("history-break", "keys-gone", "backup-ahead", "points-vanished", "points-disputed"),
+    "it means that doctor could not look": ("check-not-run", "checks-unfinished", "permission-missing"),
+}
+"""The codes that are no errors, but still forbid an all-clear, by their reason."""
+
+
+def why_not_acceptable(code: str) -> str:
+    """The reason why findings with `code` are always shown; empty if they can be accepted.
+
+    The declared severity counts, because doctor shows the errors of the backups as warnings.
+    """
+    kind = catalogue().get(code)
+    if kind is None:
+        return "no warning has this code"
+    if kind.severity is Severity.ERROR:
+        return "it is an error"
+    return next((reason for reason, codes in NEVER_ACCEPTED.items() if code in codes), "")
+
+
+def acceptable(codes: Collection[str]) -> set[str]:
+    """Those of `codes` that have an effect."""
+    return {code for code in codes if not why_not_acceptable(code)}
+
+
+def is_accepted(finding: Finding, codes: Collection[str]) -> bool:
+    """Whether `finding` is left out for a person who accepts `codes`."""
+    return finding.severity is not Severity.ERROR and finding.code in acceptable(codes)
