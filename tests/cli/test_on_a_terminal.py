@@ -5,13 +5,17 @@ from __future__ import annotations
 import os
 import pty
 import re
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
+from backstay.cli.app import run
 from backstay.cli.error_handler import render
 from backstay.cli.output import line_wrap
-from tests.support.commands.terminal import COLUMNS, on_a_terminal
+from backstay.cli.output.reporter import Reporting
+from backstay.testing import Etcd
+from tests.support.commands.terminal import COLUMNS, on_a_terminal, pseudo_terminals_here
 from tests.support.samples import golden
 
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
@@ -68,3 +72,41 @@ def test_each_certificate_gets_one_line(tmp_path: Path) -> None:
     assert on_a_terminal("pki", "init", str(tmp_path / "pki"), "--hosts", "cp1,127.0.0.1", environment={})[0] == 0
     status, said = on_a_terminal("pki", "show", str(tmp_path / "pki"), environment={"NO_COLOR": "1"})
     assert (status, len(said.splitlines())) == (0, 6), said
+
+
+WITH_THREADS = (
+    *(
+        "run --now",
+        "backup near",
+        "status",
+        "report",
+        "list near",
+        "check near",
+        "verify near",
+        "repair near --dry-run",
+    ),
+    *("restore near --to restored.db", "copy near ./copy", "snapshot save saved.db", "config check"),
+    *("config add --to third", "defragment --dry-run", "ctl endpoint health", "doctor --only members,backups"),
+)
+
+
+@pytest.mark.slow
+def test_the_commands_with_threads_work_on_a_terminal_while_a_repository_is_away(
+    tmp_path: Path, etcd: Etcd, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    environment = {"BACKSTAY_STATE_DIR": str(tmp_path / "state"), **etcd.environment}
+    assert run(["config", "init", "--to", "near", "--to", "far"], environment) == 0
+    Path("far").rename("away")
+    Path("copy").mkdir()
+    for line in WITH_THREADS:
+        with pseudo_terminals_here():
+            status = run(line.split(), environment)
+        said = "".join(capsys.readouterr())
+        assert status in (0, 3) and "unexpected" not in said, f"{line}: {said}"
+
+
+def test_any_thread_can_warn_on_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
+    with pseudo_terminals_here(), ThreadPoolExecutor(1) as pool:
+        pool.submit(Reporting().warn, "far is away").result()
+    assert "far is away" in capsys.readouterr().err

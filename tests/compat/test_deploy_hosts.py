@@ -15,7 +15,9 @@ from backstay.remote.hosts import connect
 from backstay.remote.recovery.new_backups import start_new_backups
 from backstay.remote.ssh import Caller
 from backstay.resolve.repositories import read_root_key
+from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime.clock import SystemClock
+from backstay.telemetry import SilentReporter
 from backstay.testing import Etcd
 from tests.support.hosts.laptop import Laptop
 
@@ -97,3 +99,17 @@ def test_after_a_recovery_a_new_machine_makes_backups_if_the_kit_is_at_hand(lapt
     assert "`backstay deploy systemd --hosts cp1,cp2 --start --root-key KIT`" in without_kit
     assert with_kit.startswith("backups run again on cp2. ")
     assert len(list(laptop.home.glob("near/manifests/*/*"))) == 1
+
+
+def test_on_a_terminal_a_host_can_warn_and_gets_the_credentials_that_were_saved_here(
+    laptop: Laptop, tmp_path: Path
+) -> None:
+    """The warning comes from a worker thread."""
+    laptop.hosts = "cp1"
+    settings = (laptop.home / "backstay.toml").read_text()
+    further = f"{settings}[clusters.events]{settings.partition('[clusters.etcd]')[2]}"
+    (tmp_path / "cp1/etc/backstay").mkdir(parents=True)
+    (tmp_path / "cp1/etc/backstay/backstay.toml").write_text(further)
+    VariablesFile(laptop.home, "etcd").extend({"BACKSTAY_SMTP_USER": "ops"}, SilentReporter())
+    assert "stays as it is" in laptop.on_a_terminal(*DEPLOY)
+    assert VariablesFile(tmp_path / "cp1", "etcd").read() == {"BACKSTAY_SMTP_USER": "ops"}

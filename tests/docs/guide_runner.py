@@ -4,7 +4,8 @@ A session is a fenced `console` block below a comment that names its scene: `<!-
 line is run on a scratch host, with absolute paths taken below its root. A line `...` stands for any lines; numbers, hashes,
 times and the width of columns do not count. Where a scene has several hosts, `cp2$ backstay ...` is typed on that one, and what a
 page copies out of an earlier answer (an id, an address) is what that answer really had there. With `, on a terminal` after the
-scene, stdout is a terminal of 80 columns.
+scene, the page shows a terminal of 80 columns; `, on a wide terminal` wraps no line, however long the scratch paths are.
+Any other page shows a pipe, and its session runs a second time on a terminal. So give a slow scene one of these two.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from pathlib import Path
 from backstay.text.times import MONTHS
 
 SESSION = re.compile(
-    r"<!-- executed: (?P<scene>[\w-]+)(?P<terminal>, on a terminal)? -->\n+```console\n(?P<text>.*?)^```$",
+    r"<!-- executed: (?P<scene>[\w-]+)(?P<terminal>, on a (?P<wide>wide )?terminal)? -->\n+```console\n(?P<text>.*?)^```$",
     re.DOTALL | re.MULTILINE,
 )
 _FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
@@ -71,12 +72,13 @@ class Session:
     scene: str
     calls: tuple[Call, ...]
     on_terminal: bool = False
+    is_wide: bool = False
 
 
 def sessions(page: Path) -> Iterator[Session]:
     """The executed sessions of a page."""
     for found in SESSION.finditer(page.read_text(encoding="utf-8")):
-        yield Session(page, found["scene"], tuple(_calls(found["text"])), bool(found["terminal"]))
+        yield Session(page, found["scene"], tuple(_calls(found["text"])), bool(found["terminal"]), bool(found["wide"]))
 
 
 def command_lines(page: Path) -> Iterator[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 import click
@@ -16,13 +17,14 @@ from backstay.lab.definition import NAMES
 from tests.docs.guide_runner import Session, command_lines, commands_in_sentences, copied_words, difference, sessions
 from tests.docs.guide_scenes import SCENES, scene
 from tests.support.commands.command_parser import backstay_lines, parse_example
-from tests.support.commands.terminal import terminal_here
+from tests.support.commands.terminal import COLUMNS, pseudo_terminals_here
 from tools.failure_pages import BEGIN
 
 DOCS = Path(__file__).parents[2] / "docs"
 GUIDE = DOCS / "guide"
 COURSE = DOCS / "course.md"
 SCREEN_LINES = 40
+WIDE = 1000
 FAILURES = GUIDE / "failures"
 STORIES = tuple(sorted(GUIDE.glob("*.md")))
 CAUSES = sorted(FAILURES.glob("*.md"))
@@ -65,30 +67,38 @@ def test_every_command_in_a_sentence_that_says_more_than_its_name_parses(page: P
                 assert not isinstance(problem, click.MissingParameter), line
 
 
-@pytest.mark.parametrize("session", SESSIONS, ids=lambda session: f"{session.page.stem}-{session.scene}")
-def test_a_session_prints_what_its_page_shows(
-    session: Session, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    root = tmp_path / "host"
-    assert session.scene in SCENES
+def play(session: Session, root: Path, capsys: pytest.CaptureFixture[str], *, on_terminal: bool) -> list[int]:
+    """The exit statuses of a session. Its text must be that of the page, which shows either a terminal or a pipe."""
+    statuses = []
     with scene(session.scene, root):
         copied: dict[str, str] = {}
         for call in session.calls:
             capsys.readouterr()
             place = root / call.host if call.host else root
-            environment = {"BACKSTAY_HOST_ROOT": str(place), "PATH": os.environ["PATH"]}
+            environment = {"BACKSTAY_HOST_ROOT": str(place), "PATH": os.environ["PATH"], "NO_COLOR": "1"}
             if call.line.startswith("cat "):
                 sys.stdout.write(Path(call.line.removeprefix("cat ")).read_text())
-            elif session.on_terminal:
-                with terminal_here(with_stderr=False) as terminal:
-                    run(call.arguments(place, copied), environment | {"NO_COLOR": "1"})
-                sys.stdout.write(terminal.getvalue())
             else:
-                run(call.arguments(place, copied), environment)
+                with pseudo_terminals_here(WIDE if session.is_wide else COLUMNS) if on_terminal else nullcontext():
+                    statuses.append(run(call.arguments(place, copied), environment))
             printed, said = capsys.readouterr()
-            wrong = difference(call.expected, printed, place)
-            assert not wrong, f"$ {call.line}\n{wrong}\n{said}"
+            assert "explain unexpected" not in said and "Traceback" not in said, f"$ {call.line}\n{said}"
+            if on_terminal == session.on_terminal:
+                wrong = difference(call.expected, printed, place)
+                assert not wrong, f"$ {call.line}\n{wrong}\n{said}"
             copied |= copied_words(call.expected, printed.replace(str(place), ""))
+    return statuses
+
+
+@pytest.mark.parametrize("session", SESSIONS, ids=lambda session: f"{session.page.stem}-{session.scene}")
+def test_a_session_prints_what_its_page_shows_and_ends_alike_on_a_terminal(
+    session: Session, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert session.scene in SCENES
+    statuses = play(session, tmp_path / "host", capsys, on_terminal=session.on_terminal)
+    if not session.on_terminal:
+        (tmp_path / "pty").mkdir()
+        assert play(session, tmp_path / "pty/host", capsys, on_terminal=True) == statuses
 
 
 def test_the_course_has_twelve_sections_of_one_screen_and_each_lab() -> None:

@@ -26,6 +26,7 @@ from tests.docs.guide_runner import Call
 from tests.docs.guide_scenes import scene
 from tests.docs.readme_scenes import control_plane
 from tests.support.backups.sample_repository import SetClock
+from tests.support.commands.terminal import pseudo_terminals_here
 from tests.support.console.console_pages import follow
 from tests.support.console.console_server import served
 from tests.support.kubernetes.small_api_server import small_api_server
@@ -87,7 +88,7 @@ class Host:
 
     def __init__(self, root: Path, capsys: pytest.CaptureFixture[str], patch: pytest.MonkeyPatch) -> None:
         self._root, self._capsys, self.days = root, capsys, timedelta(0)
-        self.environment = as_root(root)
+        self.environment = as_root(root) | {"NO_COLOR": "1"}
         put = LocalStore.put
 
         def put_today(store: LocalStore, name: str, content: Content, *, create_only: bool = True) -> int:
@@ -99,9 +100,9 @@ class Host:
         patch.setattr(LocalStore, "put", put_today)
 
     def type(self, command: str, *more: str, answer: str = "") -> int:
-        """Run the README's line that begins with `command`, or else `command` itself. Its output is in `said`."""
+        """Run the README's line that begins with `command`, or else `command` itself, on a terminal. It prints `said`."""
         line = next((line for line in COMMANDS if line.startswith(f"sudo backstay {command}")), f"backstay {command}")
-        with mock.patch("sys.stdin", io.StringIO(answer)):
+        with mock.patch("sys.stdin", io.StringIO(answer)), pseudo_terminals_here():
             status = run([*arguments(line, self._root), *more], self.environment)
         self.said = "".join(self._capsys.readouterr())
         return status

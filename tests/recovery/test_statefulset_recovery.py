@@ -174,7 +174,8 @@ def test_a_pod_that_does_not_start_shows_the_last_error_of_etcd(pods: SimulatedS
     status, error = pods.run("recover", "--yes")
     assert (status != 0, "etcd's last error" in error["why"], "weekly" in error["why"]) == (True, True, True), error
     pods.container["env"].pop()
-    assert pods.run("recover", "--resume", "--yes")[0] == 0
+    assert pods.on_a_terminal("recover", "--resume", "--yes") == 0
+    assert pods.on_a_terminal("doctor", "--only", "quota") == 0
     assert_whole(pods, "saved", "later")
 
 

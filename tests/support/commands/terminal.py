@@ -7,14 +7,18 @@ import os
 import pty
 import subprocess
 import sys
+import threading
+import tty
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from typing import TextIO
 
 import pytest
 
 COLUMNS = 80
 ROWS = 24
+_END = b"\0the end\0"
 
 
 class Terminal(io.StringIO):
@@ -35,6 +39,40 @@ def terminal_here(*, with_stderr: bool = True) -> Iterator[Terminal]:
         if with_stderr:
             patch.setattr(sys, "stderr", terminal)
         yield terminal
+
+
+@contextmanager
+def pseudo_terminal(screen: TextIO) -> Iterator[TextIO]:
+    """A real terminal, also for a child process. After the block, `screen` has all that was written to it."""
+    ours, theirs = pty.openpty()
+    tty.setraw(theirs)
+    seen = bytearray()
+
+    def read() -> None:
+        while _END not in seen:
+            seen.extend(os.read(ours, 65536))
+
+    reader = threading.Thread(target=read, daemon=True)
+    reader.start()
+    with open(ours, "rb"), open(theirs, "w", encoding="utf-8", buffering=1) as stream:
+        try:
+            yield stream
+        finally:
+            stream.flush()
+            os.write(theirs, _END)  # a server that the command has started may keep the terminal open
+            reader.join()
+            screen.write(seen.partition(_END)[0].decode(errors="replace"))
+
+
+@contextmanager
+def pseudo_terminals_here(columns: int = COLUMNS) -> Iterator[None]:
+    """In this block, stdout and stderr of the test's own process are real terminals. `capsys` then has their text."""
+    with pseudo_terminal(sys.stdout) as out, pseudo_terminal(sys.stderr) as err, pytest.MonkeyPatch.context() as patch:
+        for name, value in {"COLUMNS": str(columns), "LINES": str(ROWS), "TERM": "xterm"}.items():
+            patch.setenv(name, value)
+        patch.setattr(sys, "stdout", out)
+        patch.setattr(sys, "stderr", err)
+        yield
 
 
 def on_a_terminal(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import shlex
 import subprocess
@@ -9,6 +10,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from tests.support.commands.terminal import COLUMNS, pseudo_terminal
 from tests.support.hosts import ssh_stand_in
 
 PATIENCE_SECONDS = 600
@@ -76,6 +78,17 @@ class Laptop:
             f"the laptop has looked for a host's file on its own disk: {trespassed.read_text()}"
         )
         return subprocess.CompletedProcess(words, process.returncode, out, err)
+
+    def on_a_terminal(self, *words: str | Path, status: int = 0) -> str:
+        """What a person sees of a command, with its progress bars."""
+        command = [self.home / "bin/backstay", *words, f"--hosts={self.hosts}"]
+        variables = self.environment | {"TERM": "xterm", "COLUMNS": str(COLUMNS), "NO_COLOR": "1"}
+        screen = io.StringIO()
+        with pseudo_terminal(screen) as terminal:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": terminal, "stderr": terminal}
+            found = subprocess.call(command, env=variables, cwd=self.home, timeout=PATIENCE_SECONDS, **streams)
+        assert found == status and "Traceback" not in screen.getvalue(), screen.getvalue()
+        return screen.getvalue()
 
     def json(self, *words: str | Path, status: int = 0) -> Any:
         done = self.run(*words, "--quiet", "-o", "json")

@@ -25,6 +25,7 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
+from tests.support.commands.terminal import pseudo_terminal
 from tests.support.harness.peers import Peer
 from tests.support.hosts import kubectl_stand_in
 
@@ -157,24 +158,39 @@ class SimulatedStatefulSet:
 
     def run(self, *words: str | Path, kill: str = "", crash: str = "") -> tuple[int, Any]:
         """The exit status of a command, and its result or its error."""
+        done = self._run((*words, "--quiet", "-o", "json"), subprocess.PIPE, KILL=kill, CRASH=crash)
+        sys.stdout.write(f"$ backstay {words}\n{done.stderr}{done.stdout}\n")
+        return done.returncode, json.loads(
+            done.stdout or done.stderr.splitlines()[-1]
+        ) if done.returncode >= 0 else None
+
+    def on_a_terminal(self, *words: str) -> int:
+        """The exit status of a command that a person watches."""
+        with pseudo_terminal(sys.stdout) as terminal:
+            return self._run(words, terminal.fileno(), TERM="xterm", COLUMNS="80").returncode
+
+    def _run(self, words: tuple[str | Path, ...], output: int, **variables: str) -> subprocess.CompletedProcess[str]:
         place = str(self.place)
-        variables = {"PATH": place, "JOBS": place, "HOME": place, "KUBECONFIG": f"{place}/kubeconfig", "KILL": kill}
-        options = ("--statefulset", "shop/etcd", "--image", "backstay", "--quiet", "-o", "json")
-        done = subprocess.run(
-            [sys.executable, "-m", "backstay", *words, *options],
-            env=variables | {"BACKSTAY_HOST_ROOT": place, "CRASH": crash},
+        usual = {
+            "PATH": place,
+            "JOBS": place,
+            "HOME": place,
+            "KUBECONFIG": f"{place}/kubeconfig",
+            "KILL": "",
+            "CRASH": "",
+        }
+        return subprocess.run(
+            [sys.executable, "-m", "backstay", *words, "--statefulset", "shop/etcd", "--image", "backstay"],
+            env=usual | {"BACKSTAY_HOST_ROOT": place} | variables,
             cwd=place,
             stdin=subprocess.DEVNULL,
-            capture_output=True,
+            stdout=output,
+            stderr=output,
             text=True,
             start_new_session=True,
             timeout=_PATIENCE_SECONDS,
             check=False,
         )
-        sys.stdout.write(f"$ backstay {words}\n{done.stderr}{done.stdout}\n")
-        return done.returncode, json.loads(
-            done.stdout or done.stderr.splitlines()[-1]
-        ) if done.returncode >= 0 else None
 
     def _answer(self, method: str, path: str, body: Any) -> Any:
         resource, _, name = re.sub(r"^(.*?/v1)?/(namespaces/shop/)?", "", path).partition("?")[0].partition("/")

@@ -1,0 +1,23 @@
+"""With --hosts, worker threads print warnings and draw progress, which takes other paths on a terminal than in a pipe."""
+
+from pathlib import Path
+
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.laptop import Laptop
+from tests.support.incidents.recoveries import break_database, fill
+
+
+def test_doctor_and_recover_work_on_a_terminal(tmp_path: Path, newest_peer: Peer) -> None:
+    laptop = Laptop(tmp_path, "cp1")
+    with ControlPlane(tmp_path / "cp1", newest_peer) as plane:
+        plane.wait_ready()
+        fill(plane, 20)
+        assert "ACCEPTED: this host: no backup" in laptop.on_a_terminal(
+            "doctor", "--only=backups", "--skip=no-backup", "-v"
+        )
+        break_database(plane)
+        plane.kubelet.go_on()
+        assert "backstay recover --hosts cp1" in laptop.on_a_terminal("doctor", "--skip=clock,space", status=4)
+        laptop.on_a_terminal("recover", "--yes")
+        plane.wait_ready()
