@@ -70,7 +70,9 @@ class Lock(ContextDecorator):
             session.close()
             raise
         self._winner = candidate
-        self.key, self.revision, self.lease_id = candidate.key, candidate.revision, session.lease_id
+        self.key = candidate.key
+        self.revision = candidate.revision
+        self.lease_id = session.lease_id
 
     @property
     def _candidate(self) -> Candidate:

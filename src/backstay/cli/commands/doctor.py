@@ -242,7 +242,8 @@ def command(
 
 def selected(only: str, skip: str) -> tuple[Check, ...]:
     """The checks that the flags select. Raises `USAGE` for an unknown name."""
-    wanted, unwanted = _names_in(only), _names_in(skip)
+    wanted = _names_in(only)
+    unwanted = _names_in(skip)
     if unknown := [name for name in wanted if name not in NAMES]:
         raise errors.USAGE.error(f"doctor has no check {unknown[0]!r}", next_step=f"the checks are {', '.join(NAMES)}")
     return tuple(check for check in ALL if (not wanted or check.name in wanted) and check.name not in unwanted)
