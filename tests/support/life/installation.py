@@ -85,7 +85,7 @@ class Installation:
             self._add_plain_copy()
         if self.source == "/opt/released":  # its `deploy --hosts` cannot read the kits while they are root's
             self.user.move_keys_away()
-        self.deploy()
+        self.deploy(with_credentials=self.source == "/opt/released")  # today, `config init` has saved them
         self.user.move_keys_away()
 
     def _add_plain_copy(self) -> None:
@@ -99,11 +99,13 @@ class Installation:
         machine.path(CONFIGURATION).write_text(f"{text}\n{table}")
         self.site.note(f"{CONFIGURATION} gets a second repository:\n{table}")
 
-    def deploy(self) -> None:
+    def deploy(self, *, with_credentials: bool = True) -> None:
         if self.setup.hosts == 1:
-            self.user.type("sudo backstay deploy systemd --start", with_credentials=True)
+            self.user.type("sudo backstay deploy systemd --start", with_credentials=with_credentials)
         else:
-            self.user.type(f"backstay deploy systemd --hosts {self.user.hosts} --start", with_credentials=True)
+            self.user.type(
+                f"backstay deploy systemd --hosts {self.user.hosts} --start", with_credentials=with_credentials
+            )
 
     def accept_keys_elsewhere(self) -> None:
         """With an API server apart, the set-up ends with a warning about its key, and the user pastes the answer."""
