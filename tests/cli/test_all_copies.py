@@ -235,7 +235,25 @@ def test_the_files_of_a_full_backup_stay_for_those_that_build_on_it_until_the_da
     assert dict(before.items() - site.hashes().items()).keys() == set(copies.values())
     end = datetime.fromisoformat(shared["near"]["until"])
     while site.hosts.now() < end:
-        assert site.with_secret() == {"near", "far"} or end - site.hosts.now() < timedelta(days=1)
+        # A second decides whether the mark, and then the sweep, come a night earlier than the latest one.
+        assert site.with_secret() == {"near", "far"} or end - site.hosts.now() < timedelta(days=2)
+        site.nights()
+    assert not site.with_secret()
+
+
+def test_the_archive_has_the_value_of_a_deleted_backup_until_the_day_that_was_named(site: Site) -> None:
+    site.nights()
+    with site.etcd.client() as client:
+        client.kv.put(b"/secret", SECRET)
+    site.type("run --once")
+    leaked = site.nights()
+    site.put(b"/secret", b"another one")
+    site.nights()
+    near = site.json(f"delete {leaked} --yes")["copies"][0]
+    (archive,) = (one for one in near["remains"] if one["in"] == "archive")
+    site.nights(2)
+    assert site.with_secret() == {"near", "far"}
+    while site.hosts.now() < datetime.fromisoformat(archive["until"]):
         site.nights()
     assert not site.with_secret()
 

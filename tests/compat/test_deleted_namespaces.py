@@ -60,9 +60,10 @@ def cluster(etcd: EtcdProcess, hosts: TimerHosts) -> Iterator[Namespaces]:
         yield namespaces
 
 
-def set_up(hosts: TimerHosts, cluster: Namespaces, **options: Any) -> None:
-    """Make the first backups, and then the day's Secret."""
-    hosts.set_up(["--endpoints", str(cluster.client.options.endpoints[0])], **options)
+def set_up(hosts: TimerHosts, cluster: Namespaces, *, keeps_changes: bool = False, **options: Any) -> None:
+    """Make the first backups, and then the day's Secret. test_deletion_records.py has the deletions that the archive saves."""
+    archive = () if keeps_changes else ("--no-archive",)
+    hosts.set_up(["--endpoints", str(cluster.client.options.endpoints[0]), *archive], **options)
     cluster.put(made("Secret", "today", namespace="production"))
 
 

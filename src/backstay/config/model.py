@@ -45,7 +45,9 @@ class RepositoryEntry:
 
     def retention(self, tier: Tier) -> Policy:
         """The retention policy for backups of a cluster with this tier."""
-        return tier.retention if self.keep is None else retention_of(tier.every, self.keep, tier.archive, tier.zone)
+        return (
+            tier.retention if self.keep is None else retention_of(tier.every, self.keep, tier.archived_for, tier.zone)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +81,8 @@ class Cluster:
     """Whether `run` notices deleted namespaces and definitions, and saves their last state."""
     accept_warnings: tuple[str, ...] = field(default=(), metadata=setting(values.warning_codes))
     """The codes of the warnings that `doctor` and the watch leave out."""
+    keep_changes: Period | None = field(default=None, metadata=setting(values.period))
+    """For how long `run` keeps every change, as it is written. `tier.changes` is what applies."""
 
     @property
     def places(self) -> Mapping[str, str]:

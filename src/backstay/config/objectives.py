@@ -91,3 +91,10 @@ def _system(where: Location) -> str:
         return urlsplit(endpoint).netloc or endpoint
     site = where.parameters.get("account") or where.parameters.get("region", "")
     return f"{where.scheme} {site}".strip()
+
+
+def unkept_changes(cluster: Cluster) -> str:
+    """A sentence about what is at risk, if `keep_changes` cannot work for `cluster`; otherwise empty."""
+    if cluster.keep_changes is None or cluster.tier.archived_for is not None:
+        return ""
+    return f"plain files cannot keep changes, so up to {cluster.tier.rpo} of them are at risk; `keep_changes` needs a repository"

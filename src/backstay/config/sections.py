@@ -172,6 +172,8 @@ class DocumentReader:
         entries = tuple(entry for entry in listed if entry is not None)
         if tier is None or not entries or "endpoints" not in fields:
             return None
+        if fields.get("keep_changes") and any(entry.form is Form.REPOSITORY for entry in entries):
+            tier = tier.keeping_changes(fields["keep_changes"])
         return Cluster(path[-1], tier=tier, repositories=entries, **fields)
 
     def _check_retention(self, path: KeyPath, tier: Tier | None, entries: Collection[RepositoryEntry | None]) -> None:

@@ -33,6 +33,7 @@ class ClusterSettings:
     state_directory: str = ""
     metrics_dir: str = ""
     changes: Mapping[str, str | int] = field(default_factory=dict)
+    keeps_changes: bool = False
 
 
 def text_of(options: ClusterSettings) -> str:
@@ -95,6 +96,8 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
     yield f"tier = {_text(tier_name)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
     yield f"repositories = {_list(list(options.repositories))}"
     yield "maintain = true  # this host also runs a drill each day, and deletes expired backups"
+    if options.keeps_changes:
+        yield 'keep_changes = "7d"  # each run also stores what has changed since the last one; remove this line to stop that'
     if options.companions:
         yield f"companions = {_list(options.companions)}  # stores certificates, manifests and tokens with each backup"
 

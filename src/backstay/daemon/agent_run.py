@@ -26,6 +26,7 @@ from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
 from backstay.backups.agent.stalled_archives import stalled_archives
 from backstay.backups.agent.status_findings import RUN_KILLED
+from backstay.backups.agent.timer_archive import TimerArchive
 from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports
@@ -50,7 +51,7 @@ from backstay.resolve.manual_etcd import configuration_in_use, remember_start
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.running_history import has_other_history
 from backstay.runtime.workers import ThreadedWorkers, outcome
-from backstay.telemetry import Reporter
+from backstay.telemetry import Reporter, SilentReporter
 
 if TYPE_CHECKING:
     from backstay.backups.restore.restore import RestoredPoint
@@ -78,6 +79,30 @@ class AgentRun(BaseRun):
         self.look_for_deletions()
         is_extra_due = self._has_looked and bool(unsaved_deletions(self._deletions, self._copies, self._clock.now()))
         return replace(self._agent().plan(self._memory), is_extra_due=is_extra_due)
+
+    @contextmanager
+    def keeping_changes(self) -> Iterator[None]:
+        """With `keep_changes`, store the changes since the last run, and go on with that during the block."""
+        if self._timer_archive is None:
+            yield
+            return
+        self._timer_archive.catch_up()
+        with self._timer_archive.meanwhile():
+            yield
+
+    def resume_changes(self, report: AgentReport) -> AgentReport:
+        """Let the changes follow the new backups. Where they need one, make an extra backup, and add it to `report`."""
+        archive = self._timer_archive
+        if archive is None:
+            return report
+        tried = {*report.due, *(copy.name for copy in report.extra)}
+        working = working_copies({name: self._memory.of(name) for name in self._cluster.places if name not in tried})
+        # While a static pod is being restarted, a backup would lack its manifest, and cause an alert.
+        if archive.has_ended and not report.turn_of and not lacks_manifest(self._copies[0].settings):
+            report = replace(report, restarts=archive.restart(working, lambda: self._read_cluster(self._connect())))
+        if any(copy.stored for copy in (*report.outcomes, *report.extra, *report.restarts)):
+            archive.catch_up()
+        return report
 
     def look_for_deletions(self) -> None:
         """Find the namespaces and definitions that were deleted since the last run."""
@@ -224,6 +249,20 @@ class AgentRun(BaseRun):
     @functools.cached_property
     def _copies(self) -> list[ConfiguredCopy]:
         return self._wiring.copies(self._cluster, self._promise)
+
+    @functools.cached_property
+    def _timer_archive(self) -> TimerArchive | None:
+        if self._promise.changes_kept is None:
+            return None
+        quiet = replace(self._wiring, reporter=SilentReporter())  # in cron, every line becomes a mail
+        return TimerArchive(
+            promised=self._promise,
+            copies=_repositories(quiet.copies(self._cluster, self._promise)),
+            state=self._state,
+            connect=self._connect,
+            clock=self._clock,
+            workers=ThreadedWorkers(),
+        )
 
     @functools.cached_property
     def _deletions(self) -> DeletionWatch:

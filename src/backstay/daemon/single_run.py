@@ -40,13 +40,14 @@ def back_up_now(options: RunOptions, reporter: Reporter) -> AgentReport:
 
 
 def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStatus:
-    with run.attempt():
-        run.look_for_deletions()  # first, while this host knows the keys of the previous backup
+    with run.attempt(), run.keeping_changes():  # first, and then every 90 seconds: etcd soon forgets them
+        run.look_for_deletions()  # while this host knows the keys of the previous backup
         report = run.back_up()
         report = run.save_deleted(report)
         # A drill can take long, or be killed. So people, and then the other hosts, learn about the backups first.
         run.alert_about_backups(report)
         run.put_heartbeats(report)
+        report = run.resume_changes(report)
         report = run.drill_and_delete(report)
         if report.has_saved:  # no timer has started another run meanwhile
             run.look_for_deletions()

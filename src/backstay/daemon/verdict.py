@@ -61,7 +61,7 @@ class RunVerdict:
 
     def renew(self, report: AgentReport, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]) -> None:
         """Reach a new verdict if one is due, send its alert, and add the run to the record. Call this with the lock."""
-        has_news = bool(report.due) or any(outcome.findings for outcome in report.extra)
+        has_news = bool(report.due) or any(outcome.findings for outcome in (*report.extra, *report.restarts))
         if not has_news and (report.turn_of or not is_outdated(self._last, self._basis(now), self._promise, now)):
             return
         spool = self._spool()
@@ -106,7 +106,7 @@ class RunVerdict:
         """A digest of all that can change the verdict, and that this host sees without a request."""
         name = self._cluster.name
         problems = open_problems(self._state, name, (topic for topic in TOPICS if topic is not VERDICT))
-        archives = read_reports(self._state, name).items()
+        archives = read_reports(self._state, name).items() if self._promise.changes_kept is None else ()
         fresh = [copy for copy, archive in archives if archive.until and now - archive.until <= ARCHIVE_PAUSE]
         seen = repr((sorted(problem.key for problem in problems), fresh))
         return hashlib.sha256(self._config.read_bytes() + seen.encode()).hexdigest()

@@ -134,6 +134,10 @@ class ClusterDirectory:
         """Locked by the service whose backstay.toml has a path with this `digest`."""
         return self.path / (f"lock-staying-maintainer-{digest}" if is_maintainer else f"lock-staying-{digest}")
 
+    def archive_lock(self, copy: str) -> Path:
+        """Locked while a run stores changes in this repository."""
+        return self.path / f"lock-archive-{copy}"
+
     def attempt(self, role: str) -> Path:
         """When the present work began. A killed run leaves this file behind."""
         return self.path / f"attempt-{role}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
+from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import DAY, Count, Policy
 from backstay.policy.schedule import usual_interval
 from backstay.policy.tiers import Tier
@@ -73,6 +74,11 @@ def describe_kept(tier: Tier) -> str:
     has_more = tier.thinning is not None and a_day > 1
     recent = f", and all of the last {span_text(policy.all_within)}" if has_more else ""
     return f"{tier.kept}{recent}: about {counted(kept_backups(policy, a_day), 'backup')}"
+
+
+def describe_changes(kept: Period) -> str:
+    """What `keep_changes` keeps."""
+    return f"every change for {span_text(kept.length)}"
 
 
 def burst_warning(tier: Tier) -> str:

@@ -8,6 +8,7 @@ Other modules measure whether the promise is kept.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import UTC, timedelta, tzinfo
 from types import MappingProxyType
 from typing import TYPE_CHECKING
@@ -60,6 +61,8 @@ class Tier:
     schedule: CronSchedule | None = None
     thinning: Thinning | None = None
     zone: tzinfo = UTC
+    changes: Period | None = None
+    """For how long the runs of a timer keep every change. It comes from `keep_changes` of a cluster."""
 
     def __post_init__(self) -> None:
         if self.rpo.length < SHORTEST_RPO:
@@ -79,19 +82,30 @@ class Tier:
                 f"but they are kept for only {self.keep}"
             )
 
+    def keeping_changes(self, period: Period) -> Tier:
+        """This tier with changes for `period`, but for no longer than their backups. An `archive` already has every change."""
+        if self.archive is not None:
+            return self
+        return replace(self, changes=min(period, self.keep, key=lambda one: one.length))
+
+    @property
+    def archived_for(self) -> Period | None:
+        """For how long every change is kept, by a service or by a timer."""
+        return self.archive or self.changes
+
     @property
     def retention(self) -> Policy:
         """The retention policy of this tier."""
         thinning = self.thinning
         if thinning is None:
-            return retention_of(self.every, self.keep, self.archive, self.zone)
+            return retention_of(self.every, self.keep, self.archived_for, self.zone)
         # A rule such as 1h:2d must be able to take effect, and a count promises no more than its backups.
         youngest = (
             min([EVERY_POINT_WITHIN, *(rule.within.length for rule in thinning.rules)]) if thinning.rules else DAY
         )
         return Policy(
             thinning.rules,
-            all_within=max(youngest, DAY, DAY if self.archive is None else self.archive.length),
+            all_within=max(youngest, DAY, DAY if self.archived_for is None else self.archived_for.length),
             minimum_points=thinning.last or DEFAULT.minimum_points,
             zone=self.zone,
             counts=thinning.counts,

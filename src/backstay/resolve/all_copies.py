@@ -144,7 +144,8 @@ class AllCopies:
 
         def add(place: Place, copies: list[BackupCopy]) -> tuple[Hold, Sequence[Finding]]:
             """A command that is repeated for a place that was away must not add a second hold in the others."""
-            for one in () if self._location else place.holds():
+            existing = () if self._location else place.holds()
+            for one in existing:
                 if (one.points, one.reason, one.until, one.release) == ((copies[0].id,), reason, until, None):
                     return one, ()
             return place.add_hold(copies[0], hold)

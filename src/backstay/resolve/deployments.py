@@ -11,7 +11,7 @@ from backstay import errors
 from backstay.backups.deploy.deployment import Deployment, minutes_between_looks, service_namespace, timing_of
 from backstay.blobs.location import parse_location
 from backstay.config.model import Cluster, Configuration
-from backstay.config.objectives import promise_of
+from backstay.config.objectives import promise_of, unkept_changes
 from backstay.config.parser import load
 from backstay.durable.mounts import share_mount_points
 from backstay.resolve import repositories
@@ -71,6 +71,8 @@ def deployment_from(
         schedule=str(schedule or ""),
         maintains=chosen.maintain,
         notices_deletions=chosen.notice_deletions,
+        keeps_changes=chosen.tier.changes is not None,
+        unkept_changes=unkept_changes(chosen),
         scratch=PurePosixPath(configuration.scratch_dir) if configuration.scratch_dir else None,
         shares=share_mount_points(),
         service_namespace=service_namespace(chosen.endpoints),

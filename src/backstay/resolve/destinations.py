@@ -93,6 +93,7 @@ class Wiring:
             report_file=report_file(self.access.state_directory, cluster.name, entry.name),
             lock=entry.retention(cluster.tier) if entry.lock else None,
             has_archive=cluster.tier.archive is not None,
+            keeps_changes=cluster.tier.changes is not None,
             max_key_loss=cluster.max_key_loss,
             counts_elsewhere=partial(self._counts_elsewhere, cluster, promised_to(cluster), entry.name),
             settle_accepted=partial(self._settle_accepted, cluster, entry),

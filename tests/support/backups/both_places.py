@@ -46,9 +46,10 @@ class BothPlaces:
         self._night = 0
 
     def set_up(self) -> None:
+        """Without the archive, which plain files do not have, and whose setting 0.8.0 refuses."""
         self.hosts.must(
             "config", "init", "--endpoints", self.etcd.endpoint, "--to", self.root / "near", "--schedule", "02:00",
-            "--keep-daily", 30,
+            "--keep-daily", 30, "--no-archive",
         )  # fmt: skip
         (self.root / "files").mkdir()
         recipient = re.findall(r"age1\w+", (self.root / "operator.key").read_text())[0]

@@ -44,6 +44,12 @@ class Setup:
     archive_days: int = 0
     tier: str = "production"
     days: int = 30
+    timer_days: int = 7
+    """For how long the timer keeps every change, unless a service does."""
+
+    @property
+    def changes_days(self) -> int:
+        return self.archive_days or self.timer_days
 
     @property
     def options(self) -> list[str]:
@@ -58,7 +64,7 @@ class Setup:
     def kept(self, backups: Sequence[Backup]) -> set[str]:
         """The backups that stay, by docs/reference/retention.md."""
         newest = backups[-1].time
-        all_since = newest - DAY * (max(self.archive_days, 1) if self.counts else 7)
+        all_since = newest - DAY * (max(self.changes_days, 1) if self.counts else 7)
         kept = [*backups[-3:], *(backup for backup in backups if backup.time >= all_since)]
         kept += [backup for backup in backups if backup.time < all_since][-1:]
         kept += [backup for backup in _last_of(backups, lambda _: "") if backup.time > newest - 30 * DAY]
@@ -112,6 +118,7 @@ class Life:
 
     def install_release(self, host: Installation, release: str, days: int) -> None:
         """README's commands with an earlier release, which then makes the backups for some `days`."""
+        self.setup = replace(self.setup, timer_days=0)
         with ReleasedProgram(release, host.root / "release", host.shell) as old:
             old.execute(_SET_CLOCK.format(host.now().timestamp()))
             old(*host.init_words(), *self.setup.options, "--keys", host.root, host.root / "backstay.toml")
@@ -254,7 +261,7 @@ class Life:
         self.sizes[self.day] = sum(path.stat().st_size for path in files if not self._is_batch(path.as_posix()))
         batches = [path for top in host.folders for path in top.glob("runs/*/log/0*/*/*/*")]
         oldest = min((path.stat().st_mtime for path in batches if path.exists()), default=host.now().timestamp())
-        assert host.now().timestamp() - oldest < (self.setup.archive_days + 14) * DAY.total_seconds(), f"day {self.day}"
+        assert host.now().timestamp() - oldest < (self.setup.changes_days + 14) * DAY.total_seconds(), f"day {self.day}"
 
     @staticmethod
     def _is_batch(path: str) -> bool:

@@ -80,13 +80,13 @@ def test_a_second_is_the_newest_revision_that_etcd_had_then(repo: SampleReposito
     ],
     ids=["too early", "never", "in another zone", "in the future"],
 )
-def test_a_time_that_the_archive_does_not_cover_comes_with_a_next_step(
+def test_a_time_that_the_archive_of_a_service_does_not_cover_comes_with_a_next_step(
     repo: SampleRepository, wanted: int, now: int, advice: str
 ) -> None:
     cluster = small_history()
     writing = BatchWriter(repo, repo.back_up(cluster))
     cluster.put(b"a", b"1")
-    writing.cut(cluster, seconds=[(SECOND + 60, cluster.revision)])
+    writing.cut(cluster, seconds=[(SECOND + 59, cluster.revision), (SECOND + 60, cluster.revision)])
     with pytest.raises(BackstayError) as raised:
         choose(
             repo.repository(), repo.catalogue().points, f"{BEGIN + timedelta(seconds=wanted):%FT%T}",

@@ -63,6 +63,8 @@ class Promised:
     """The fixed times of the backups. With them, `every` is their shortest pause."""
     maintains: bool = False
     """Whether the agent also drills and deletes."""
+    changes_kept: timedelta | None = None
+    """For how long the runs keep every change; None if they do not. Nothing is promised about that, unlike `has_archive`."""
 
     def scheduled(self, copy: str, last: datetime) -> datetime:
         """The time in `schedule` at which a copy gets its next point after one at `last`."""
@@ -140,4 +142,5 @@ def promised(
         is_own_tier=tier.name not in BUILT_IN,
         schedule=tier.schedule,
         maintains=maintains,
+        changes_kept=None if tier.changes is None else tier.changes.length,
     )

@@ -45,6 +45,7 @@ from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.object_lock import extend, lock_earlier, lock_merged
 from backstay.backups.retention.other_copies import Opened, held_elsewhere
 from backstay.backups.retention.policy_check import disputed_points, marks_of, overdue_points
+from backstay.backups.retention.spare_room import require_spare_room
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
@@ -205,12 +206,16 @@ class OpenRepositoryCopy:
         own = self._repository.trust.writer(key.public) if isinstance(key, SigningKey) else None
         return "" if own is None else own.label
 
-    def store(self, source: ReadCluster, taken: datetime, *, is_extra: bool = False) -> Stored:
+    def store(self, source: ReadCluster, taken: datetime, *, is_extra: bool = False, differs: str = "") -> Stored:
         from backstay.backups.create.create import BackupTarget, create_backup
 
         tools = self._copy.tools
+        if is_extra and (lineage := self._state.lineage(self._copy.cluster)):
+            require_spare_room(self._repository, lineage, self._copy.retention)
         target = BackupTarget(self._repository, self._state, self._copy.settings, tools.clock, tools.entropy)
-        report = create_backup(target, source, BackupOptions(taken=taken, is_extra=is_extra), SilentProgress())
+        report = create_backup(
+            target, source, BackupOptions(taken=taken, is_extra=is_extra, differs=differs), SilentProgress()
+        )
         self._new_point = report.point.manifest.id
         breaks = with_evidence(self.breaks(), report.broken)
         findings = (*report.findings, *self._copy.settings.settle_accepted((*breaks, *self._gaps())))

@@ -100,6 +100,8 @@ class AgentReport:
     """The host to which this run has left a due backup."""
     extra: tuple[CopyOutcome, ...] = ()
     """The results of an extra backup after a deletion."""
+    restarts: tuple[CopyOutcome, ...] = ()
+    """The extra backup with which the archive of a timer has begun again."""
 
     @property
     def has_saved(self) -> bool:

@@ -45,6 +45,7 @@ from backstay.backups.agent.status_findings import (
     VERIFICATION_OLD,
 )
 from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
+from backstay.backups.archive.status_files import ArchiveReport
 from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.backups.deletions.summary import DeletionSummary
 from backstay.errors import ExitStatus
@@ -159,6 +160,8 @@ class ClusterStatus:
     """Whether somebody is told when its backups fail. None without a configuration."""
     undelivered: tuple[UndeliveredAlert, ...] = ()
     deletions: DeletionSummary | None = None
+    kept_changes: Mapping[str, ArchiveReport] = field(default_factory=dict)
+    """What the runs of this host know about the changes in each repository, with `keep_changes`."""
 
     @property
     def label(self) -> str:
@@ -203,8 +206,16 @@ class ClusterStatus:
 
     @property
     def archived(self) -> datetime | None:
-        """The archive of some copy restores every change up to this time; None without an archive."""
-        return max((copy.state.archived for copy in self.copies if copy.state and copy.state.archived), default=None)
+        """The archive of some copy restores every change up to this time; None without an archive.
+
+        A run without changes stores no batch, so only its host knows that nothing was missing then.
+        """
+        states = {copy.name: copy.state for copy in self.copies if copy.state is not None}
+        times = [state.archived for state in states.values()]
+        for name, report in self.kept_changes.items():
+            if name in states and report.is_confirmed_by(states[name].archived) and not states[name].archive_gap:
+                times.append(report.until)
+        return max(filter(None, times), default=None)
 
     @property
     def lost_now(self) -> timedelta | None:
@@ -473,7 +484,8 @@ def _copy_findings(
         found.append(BACKUP_LEFT_BEHIND.at(copy.name, sentence, remedy=advice(remedy, point)))
     if state.archive_gap:
         found.append(ARCHIVE_GAP.at(copy.name, state.archive_gap))
-    if state.archived is not None and state.archived - now > ARCHIVE_PAUSE:
+    is_of_timer = promised is not None and promised.changes_kept is not None
+    if not is_of_timer and state.archived is not None and state.archived - now > ARCHIVE_PAUSE:
         ahead = (
             f"the newest archived second lies {span_text(state.archived - now)} in the future, so its age is unknown"
         )

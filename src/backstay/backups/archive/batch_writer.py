@@ -28,6 +28,7 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
 
 _RECORD_COST = 20
+_LEFT_BY_PRUNING = 3
 
 
 @dataclass(slots=True)
@@ -111,6 +112,12 @@ class Cutter:
             self.last_revision, self.last_second = tail.cut, tail.known
             self._forget(tail.root)
 
+    def prune(self, tail: Tail) -> None:
+        """Remove the sent batches from the spool, except the last few. On etcd's disk, they would take the room of a backup."""
+        self._forget(tail.root)
+        sent = [entry for entry in self._spool.entries() if self._sender.is_sent(entry.name)]
+        self._spool.remove(sent[:-_LEFT_BY_PRUNING])
+
     def has_newer_root(self, tail: Tail) -> bool:
         """Whether this host has made another backup since the one that the tail follows."""
         return newest_root(self._spool.directory) not in (None, tail.root)
@@ -135,7 +142,7 @@ class Cutter:
         at, old = root.end.revision, tail.root
         chain = self._spool.chain(old.lineage, old.sequence, old.end.revision)
         new = None
-        if root.lineage == old.lineage and at >= old.end.revision and chain and chain[-1].end == tail.cut:
+        if root.lineage == old.lineage and chain and chain[0].start <= at and chain[-1].end == tail.cut:
             with contextlib.suppress(errors.ObjectMissing, errors.ObjectDamaged, errors.KeyUnavailable):
                 new = self._moved((entry for entry in chain if entry.end >= at), old, root)
         if new is None:
@@ -188,7 +195,11 @@ class Cutter:
                 break
             del chain[chain.index(last) :]
         end = root.end if last is None else end_of(last.end, self._spool.open(last).reader.records())
-        return Tail(root, end, end.revision, chain[-1].sha256 if chain else "", len(chain))
+        if not chain or (
+            last is None and chain[0].start != end.revision
+        ):  # a pruned chain may have lost all its records
+            return Tail(root, end, end.revision)
+        return Tail(root, end, end.revision, chain[-1].sha256, _number_of(chain[0], {}) - 1 + len(chain))
 
     def _moved(self, entries: Iterable[Entry], old: Root, root: Root) -> Tail | None:
         """A tail after `root` with the newer records of `entries`, which are read one at a time. None if a key is not named."""

@@ -154,11 +154,42 @@ class Follower:
             report(self.status)
         if self._tail is not None:
             self._cutter.cut(self._tail)
-            self._sender.finish()
-            if self._sender.held is not None:
-                self._cutter.follow_trust(self._tail)
-                self._sender.finish()
+            self._send(self._tail)
             report(self.status)
+
+    def catch_up(self, seconds: float, *, attempts: int, prunes: bool) -> None:
+        """Store the changes up to now, or as many as can be read within `seconds`. Without a change, no batch is written.
+
+        Each of the `attempts` asks another member. This makes no backup, but raises `HistoryEndsError` if one is needed.
+        """
+        self._tail = self._cutter.last()
+        if self._tail is None:
+            raise HistoryEndsError("this host has not made a backup yet")
+        self._send(self._tail)
+        if sum(entry.size for entry in self._sender.waiting()) > self._intervals.batch_bytes:
+            return  # the repository takes nothing, and the spool must not grow
+        deadline = self._clock.monotonic() + seconds
+        try:
+            while self._tail.known is None and attempts and self._clock.monotonic() < deadline:
+                try:
+                    self._follow(self._tail)
+                except errors.BackstayError as problem:
+                    self._problem = problem
+                    attempts -= 1
+        finally:
+            if self._tail.records:
+                del self._tail.seconds[:-1]
+                self._cutter.cut(self._tail)
+            self._send(self._tail)
+        if prunes:
+            self._cutter.prune(self._tail)
+
+    def _send(self, tail: Tail) -> None:
+        """Wait a few seconds for the batches to be sent."""
+        self._sender.finish()
+        if self._sender.held is not None:
+            self._cutter.follow_trust(tail)
+            self._sender.finish()
 
     def _step(self) -> None:
         self._cutter.follow_trust(self._tail)

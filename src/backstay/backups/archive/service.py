@@ -1,4 +1,4 @@
-"""Keeps one archive up to date for as long as its process runs. Used by `backstay archive` and `backstay run`.
+"""Keeps one archive up to date for as long as its process runs, or lets it catch up once.
 
 Every hour the repository is opened again, so that the follower learns of changed credentials. The watch stands meanwhile. If
 the repository cannot be opened, the follower continues with the one that is open, and the spool keeps what cannot be sent.
@@ -40,6 +40,8 @@ _RENEWED_AFTER = 3600.0
 _RETRIES_BEFORE_RENEWAL = 30
 _ASKED_AGAIN_AFTER = 300.0
 """Seconds until the next attempt to open the repository, if one has failed."""
+_ONE_BATCH = Intervals(poll=0.02, batch=3600.0)
+"""For a follower that ends as soon as it has caught up."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +79,39 @@ def keep_archive(
             with job.opened() as repository:
                 backups = _Backups(job, repository, job.state_of(repository), clock, entropy, backed_up, began)
                 _follow(backups, members, intervals, is_stopped, report)
+
+
+def catch_up(
+    repository: Repository,
+    state: WriterState,
+    cluster: str,
+    options: ConnectionOptions,
+    *,
+    clock: Clock,
+    entropy: Entropy,
+    spill: Path,
+    seconds: float,
+    prunes: bool,
+) -> FollowerStatus:
+    """Follow the cluster until the archive has caught up. Raises as `Follower.catch_up` and `opened_follower` do."""
+    trusted_key(repository, state)
+    with (
+        Members(options, clock, Intervals()) as members,
+        opened_follower(
+            repository,
+            state,
+            cluster,
+            members,
+            lambda _: None,
+            clock=clock,
+            entropy=entropy,
+            spill=spill,
+            intervals=_ONE_BATCH,
+            is_pruned=True,
+        ) as follower,
+    ):
+        follower.catch_up(seconds, attempts=len(options.endpoints), prunes=prunes)
+        return follower.status
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,6 +238,7 @@ def opened_follower(
     spill: Path,
     intervals: Intervals | None = None,
     most_bytes: int = MOST_BYTES,
+    is_pruned: bool = False,
 ) -> Iterator[Follower]:
     """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`. The spool holds at most `most_bytes`.
 
@@ -215,7 +251,7 @@ def opened_follower(
         directory.mkdir(mode=0o700, exist_ok=True)
     descriptor = lock_file(directory / "lock")
     try:
-        spool = Spool(directory, repository)
+        spool = Spool(directory, repository, is_pruned=is_pruned)
         intervals = intervals or Intervals()
         with (
             nullcontext(options) if isinstance(options, Members) else Members(options, clock, intervals) as members,

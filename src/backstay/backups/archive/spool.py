@@ -55,9 +55,15 @@ class Entry(NamedTuple):
 
 
 class Spool:
-    """The batches in `directory`, which must exist. They belong to `repository`. Only the follower adds and removes batches."""
+    """The batches in `directory`, which must exist. They belong to `repository`. Only the follower adds and removes batches.
 
-    def __init__(self, directory: Path, repository: Repository, disk: Disk | None = None) -> None:
+    A spool that `is_pruned` keeps only the end of a chain, so no backup can take that chain over.
+    """
+
+    def __init__(
+        self, directory: Path, repository: Repository, disk: Disk | None = None, *, is_pruned: bool = False
+    ) -> None:
+        self._is_pruned = is_pruned
         self.directory = directory
         self.store = LocalStore(directory)
         self._repository = repository
@@ -109,6 +115,8 @@ class Spool:
         reached: dict[str, tuple[int, int, Entry]] = {}
         for entry in self.entries():
             end, count, _ = reached.get(entry.before, (-1 if entry.before else revision, 0, None))
+            if self._is_pruned and entry.before and not reached:
+                end = entry.start
             if (entry.lineage, entry.root, entry.start) == (lineage, sequence, end):
                 reached[entry.sha256] = (entry.end, count + 1, entry)
         chain, last = list[Entry](), max(reached.values(), default=None)

@@ -33,10 +33,12 @@ class SpooledHistory:
     repository: Repository
     clock: Clock
     patience_seconds: float = PATIENCE_SECONDS
+    needs_follower: bool = False
+    """Whether to leave the batches of a timer alone. They stay in the repository anyway, and must not make a backup larger."""
 
     def __call__(self, memory: WriterMemory, revision: int) -> Archived | None:
         """All records after the last backup, which `memory` describes, up to `revision`; None if a record is missing."""
-        if not self.directory.is_dir():
+        if not self.directory.is_dir() or (self.needs_follower and not _is_followed(self.directory)):
             return None
         spool = Spool(self.directory, self.repository)
         for elapsed in poll(self.clock, timeout=self.patience_seconds, interval=_LOOK_SECONDS):

@@ -12,7 +12,7 @@ import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
@@ -37,6 +37,24 @@ class ArchiveReport:
     waiting_bytes: int = 0
     holes: int = 0
     problem: str = ""
+    # The other fields are for the archive that a timer keeps.
+    paused: str = ""
+    """Why the last run has not stored the changes. Unlike a `problem`, that is no failure."""
+    revision: int = 0
+    """The newest revision that this host has stored; 0 while another host keeps the archive."""
+    restarts: tuple[datetime, ...] = ()
+    """When this host has tried to make a backup for the archive, during the last day."""
+    other_batch: str = ""
+    """The last batch of the other host that keeps the archive."""
+    looks: tuple[tuple[int, int], ...] = ()
+    """The last seconds and revisions that this host has seen meanwhile."""
+    is_abandoned: bool = False
+    last_batch: int = 0
+    """The second of the batch with `revision`; 0 if a backup has that revision."""
+
+    def is_confirmed_by(self, archived: datetime | None) -> bool:
+        """Whether a repository whose archive ends at `archived` still has the last batch."""
+        return not self.last_batch or (archived is not None and archived.timestamp() >= self.last_batch)
 
 
 def resent_text(before: FollowerStatus | None, status: FollowerStatus) -> str:
@@ -55,6 +73,13 @@ def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> N
         "waiting_bytes": report.waiting_bytes,
         "holes": report.holes,
         "problem": report.problem,
+        "paused": report.paused,
+        "revision": report.revision,
+        "restarts": [time.timestamp() for time in report.restarts],
+        "other_batch": report.other_batch,
+        "last_batch": report.last_batch,
+        "looks": report.looks,
+        "is_abandoned": report.is_abandoned,
     }
     rewrite(LocalDisk(), StateDirectory(state).archive_reports(cluster) / copy, json.dumps(value).encode(), mode=_MODE)
 
@@ -64,13 +89,27 @@ def read_reports(state: Path, cluster: str) -> Mapping[str, ArchiveReport]:
     found = {}
     for path in sorted(StateDirectory(state).archive_reports(cluster).glob("*")):
         try:
-            value = json.loads(path.read_bytes())
-            until = None if value["until"] is None else datetime.fromtimestamp(value["until"], UTC)
-            problem = str(value.get("problem", ""))  # releases up to 0.1 did not write it
-            found[path.name] = ArchiveReport(until, int(value["waiting_bytes"]), int(value["holes"]), problem)
+            found[path.name] = _decode(json.loads(path.read_bytes()))
         except (OSError, ValueError, TypeError, KeyError):
             continue
     return found
+
+
+def _decode(value: Any) -> ArchiveReport:
+    """Earlier releases have written only the first fields."""
+    return ArchiveReport(
+        until=None if value["until"] is None else datetime.fromtimestamp(value["until"], UTC),
+        waiting_bytes=int(value["waiting_bytes"]),
+        holes=int(value["holes"]),
+        problem=str(value.get("problem", "")),
+        paused=str(value.get("paused", "")),
+        revision=int(value.get("revision", 0)),
+        restarts=tuple(datetime.fromtimestamp(time, UTC) for time in value.get("restarts", ())),
+        other_batch=str(value.get("other_batch", "")),
+        last_batch=int(value.get("last_batch", 0)),
+        looks=tuple((int(second), int(revision)) for second, revision in value.get("looks", ())),
+        is_abandoned=bool(value.get("is_abandoned")),
+    )
 
 
 def present_problems(state: Path, cluster: str, now: datetime) -> Mapping[str, str]:

@@ -162,7 +162,7 @@ def create_backup(
     require_cluster(settings.cluster)
     state.pin(repository.description.root)
     state.see_trust(repository)
-    if settings.has_archive:
+    if settings.has_archive or settings.keeps_changes:
         expect_archive(state.directory, settings.cluster)
     with source.open() as store:
         report = _commit(target, source, store, options, progress)
@@ -317,7 +317,13 @@ def _draft(
         differs=options.differs or change.reason,
         next_lineage=change.lineage,
         public=PublicFacts(comparison=found.comparison, assessment=content.assessed.assessment, extra=options.is_extra),
-        archived=SpooledHistory(archive_directory(state.directory, cluster), repository, target.clock, patience),
+        archived=SpooledHistory(
+            archive_directory(state.directory, cluster),
+            repository,
+            target.clock,
+            patience,
+            target.settings.keeps_changes,
+        ),
     )
 
 

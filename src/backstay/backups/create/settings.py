@@ -38,6 +38,8 @@ class BackupSettings:
     lock: Policy | None = None
     """If set, the storage locks new objects for as long as this policy may need them."""
     has_archive: bool = False
+    keeps_changes: bool = False
+    """Whether the runs of a timer keep the archive, instead of a service."""
     max_key_loss: float = MAX_KEY_LOSS
     counts_elsewhere: CountsSince = lambda _: ()
     """The counts of keys in the other copies of the cluster."""

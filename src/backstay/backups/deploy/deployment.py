@@ -59,14 +59,17 @@ class Deployment:
     scratch: PurePosixPath | None = None
     """The `scratch_dir` of the configuration."""
     notices_deletions: bool = True
+    keeps_changes: bool = False
+    unkept_changes: str = ""
+    """Why `keep_changes` has no effect; empty if it has, or is not set."""
 
     @property
     def timer_minutes(self) -> int:
         """How many minutes apart systemd starts the runs. A CronJob keeps `minutes`, because each pod is a load on the cluster.
 
-        After a deletion, two runs must begin within the five minutes for which etcd keeps its history: the first one may fail.
+        After a change, two runs must begin within the five minutes for which etcd keeps its history: the first one may fail.
         """
-        return min(self.minutes, 2) if self.notices_deletions else self.minutes
+        return min(self.minutes, 2) if self.notices_deletions or self.keeps_changes else self.minutes
 
     @property
     def directories(self) -> tuple[PurePosixPath, ...]:

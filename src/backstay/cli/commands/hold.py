@@ -166,8 +166,11 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
         where = () if call.location else (",".join(places),)
         return (hold.id, ",".join(hold.points), _state_text(hold, now), hold.by, *where, hold.reason)
 
-    first = copies.names[0]
-    listed = [{**_hold_plain(one.first, now), "repositories": [*one.places]} for one in holds if first in one.places]
+    def fields(hold: Hold, places: Sequence[str]) -> Plain:
+        plain = _hold_plain(hold, now)
+        return plain if call.location else {**plain, "repositories": [*places]}
+
+    listed = [fields(one.first, one.places) for one in holds if copies.names[0] in one.places]
     show_of_first(call, copies, listed, table)
 
 

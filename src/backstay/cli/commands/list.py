@@ -119,13 +119,14 @@ def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, p
     listing = _Listing(copies=place.copies(), size=place.size() if shows_size else None)
     if not isinstance(place, RepositoryPlace):
         return listing
-    repository, catalogue = place.repository, place.catalogue
+    repository = place.repository
+    catalogue = place.catalogue
     if place.name == copies.names[0]:  # the other places would say the same
         points = _points(place, cluster, state)
         warn_of_breaks(repository, copies.access_to(place.name), cluster, call.reporting)
         say_shared_names(repository, points, call.reporting)
         say_other_clusters(catalogue, cluster, call.reporting)
-        if call.output is Format.TABLE:
+        if call.output is Format.TABLE and not _keeps_changes(copies, place.name, points):
             listing = replace(listing, spans=spans_of(repository, points, call.reporting))
     return replace(
         listing,
@@ -134,6 +135,12 @@ def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, p
         damage=catalogue.damage,
         is_unchecked=bool(repository.unchecked),
     )
+
+
+def _keeps_changes(copies: AllCopies, name: str, points: Sequence[Manifest]) -> bool:
+    """Whether a timer keeps the archive. Only --archive lists that one, because each run has added a file to read."""
+    clusters = [copies.configured_cluster(name, cluster) for cluster in {point.cluster for point in points}]
+    return all(cluster is not None and cluster.tier.changes is not None for cluster in clusters)
 
 
 def _points(place: RepositoryPlace, cluster: str, state: State) -> list[Manifest]:
@@ -170,7 +177,8 @@ def _tell_problems(
                     name,
                 )
             )
-        for problem in listing.damage[:1] if name != first else ():
+        if listing.damage and name != first:
+            problem = listing.damage[0]
             call.reporting.warn(f"{name} may have more backups: {problem}", code=problem.kind.code)
 
 

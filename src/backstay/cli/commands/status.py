@@ -102,6 +102,10 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         **({"config": cluster.config} if cluster.config else {}),
         "retired": None if cluster.retired is None else time_plain(cluster.retired.time),
         "now": time_plain(cluster.now),
+        "changes": {
+            "until": None if cluster.archived is None else time_plain(cluster.archived),
+            "paused": {name: report.paused for name, report in cluster.kept_changes.items() if report.paused},
+        },
         "rpo": {
             "promised_seconds": None if cluster.rpo is None else cluster.rpo.total_seconds(),
             "now_seconds": None if lost is None else round(lost.total_seconds(), 3),

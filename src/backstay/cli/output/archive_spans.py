@@ -20,6 +20,7 @@ def spans_plain(spans: Sequence[ArchivedSpan]) -> list[dict[str, Plain]]:
             "to": time_plain(span.end),
             "first_revision": span.start,
             "last_revision": span.last,
+            "any_second": not span.is_sampled,
             "hole_until": None if until is None else time_plain(until),
         }
         for span, until in zip(spans, gap_ends(spans), strict=True)
@@ -40,5 +41,6 @@ def spans_table(spans: Sequence[ArchivedSpan]) -> str:
         )
         for span, until in zip(spans, gap_ends(spans), strict=True)
     ]
-    headings = ("ANY SECOND FROM", Cell("TO", "TO (UTC)"), "CLUSTER", "REVISIONS", "THEN A GAP UNTIL")
+    covered = "EVERY CHANGE FROM" if any(span.is_sampled for span in spans) else "ANY SECOND FROM"
+    headings = (covered, Cell("TO", "TO (UTC)"), "CLUSTER", "REVISIONS", "THEN A GAP UNTIL")
     return columns(headings, rows, optional=("REVISIONS",))

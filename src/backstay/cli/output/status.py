@@ -32,7 +32,7 @@ from backstay.history.events import Event, joined, one_per_event
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.resolve.status.keys_on_host import KEYS_ON_HOST
 from backstay.resolve.status.timer import TIMER_REMOVED, TIMER_SLOW
-from backstay.text.plural import counted
+from backstay.text.plural import counted, enumerated
 from backstay.text.times import age_text
 from backstay.text.values import span_text
 
@@ -182,7 +182,9 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     if cluster.assessed:
         yield "Last backup", cluster.assessed
     yield "Last drill", _last_drill(cluster)
-    if cluster.archived is not None:
+    if cluster.promised is not None and cluster.promised.changes_kept is not None:
+        yield from _kept_changes(cluster, cluster.promised.changes_kept)
+    elif cluster.archived is not None:
         yield "Archive", f"every change up to {moment(cluster.archived, seconds=True)}"
     if encrypted := [copy for copy in cluster.copies if copy.state and copy.state.is_encrypted]:
         yield "Secret key", _key_use(encrypted)
@@ -206,6 +208,17 @@ def _next_backup(cluster: ClusterStatus) -> str:
     if removed := next((note for note in cluster.findings if note.code == TIMER_REMOVED.code), None):
         return f"this host's timer was removed; {removed.remedy}"
     return "as soon as `backstay run` starts" if cluster.next_start is None else moment(cluster.next_start)
+
+
+def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str, str]]:
+    if cluster.archived is not None:
+        yield "Changes", f"saved up to {moment(cluster.archived)}; each is kept for {span_text(kept)}"
+    paused: dict[str, list[str]] = {}
+    for name, report in cluster.kept_changes.items():
+        if report.paused:
+            paused.setdefault(report.paused, []).append(name)
+    for why, names in paused.items():
+        yield "Paused", f"no changes are saved in {enumerated(names)}: {why}"
 
 
 def _at_risk(cluster: ClusterStatus) -> str:

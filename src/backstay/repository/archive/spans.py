@@ -13,7 +13,10 @@ from backstay.repository.archive.windows import Window
 
 @dataclass(frozen=True, slots=True)
 class ArchivedSpan:
-    """Any second from `begin` to `end` can be restored, and any revision from `start` to `last`."""
+    """Any second from `begin` to `end` can be restored, and any revision from `start` to `last`.
+
+    If it `is_sampled`, only the revisions at which a timer has run have a time.
+    """
 
     cluster: str
     lineage: str
@@ -21,11 +24,26 @@ class ArchivedSpan:
     end: datetime
     start: int
     last: int
+    is_sampled: bool = False
 
 
 def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
     """The spans of each cluster, by their beginning. Parts of the archive that cannot be read are left out."""
-    return _joined_spans(timeline.windows)
+    return _joined([span for window in timeline.windows for span in _up_to_next_backups(timeline, window)])
+
+
+def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[ArchivedSpan]:
+    """The spans of `window`. That of a timer goes on through each backup whose own history reaches back to it."""
+    if not window.is_sampled:
+        yield from _spans_of(window)
+        return
+    (span,) = _spans_of(window)
+    for later in (point for point in timeline.points if point.lineage == span.lineage and point.is_after(window.point)):
+        if timeline.is_locked(later) or later.is_state_only or timeline.facts(later).compact_revision > span.last + 1:
+            break
+        last = max(span.last, timeline.facts(later).revision)
+        span = replace(span, end=max(span.end, later.time.replace(microsecond=0)), last=last)
+    yield span
 
 
 def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
@@ -40,19 +58,21 @@ def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
 def lost_spans(before: Timeline, after: Timeline) -> Sequence[ArchivedSpan]:
     """The spans of the windows of `before` that `after` lacks, completely or in part."""
     kept = {(window.point.id, window.end, len(window.seconds)) for window in after.windows}
-    return _joined_spans(
-        [window for window in before.windows if (window.point.id, window.end, len(window.seconds)) not in kept]
-    )
+    lost = (window for window in before.windows if (window.point.id, window.end, len(window.seconds)) not in kept)
+    return _joined([span for window in lost for span in _spans_of(window)])
 
 
-def _joined_spans(windows: Sequence[Window]) -> Sequence[ArchivedSpan]:
-    pieces = [span for window in windows for span in _spans_of(window)]
+def _joined(pieces: Sequence[ArchivedSpan]) -> Sequence[ArchivedSpan]:
     found: list[ArchivedSpan] = []
     for span in sorted(pieces, key=lambda span: (span.cluster, span.lineage, span.begin, span.start)):
         if found and _touch(found[-1], span):
             last = found[-1]
             found[-1] = replace(
-                last, end=max(last.end, span.end), start=min(last.start, span.start), last=max(last.last, span.last)
+                last,
+                end=max(last.end, span.end),
+                start=min(last.start, span.start),
+                last=max(last.last, span.last),
+                is_sampled=last.is_sampled or span.is_sampled,
             )
         else:
             found.append(span)
@@ -62,6 +82,11 @@ def _joined_spans(windows: Sequence[Window]) -> Sequence[ArchivedSpan]:
 def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
     """One span for each row of consecutive seconds. Revisions between two rows belong to the later row."""
     point, seconds = window.point, window.seconds
+    if window.is_sampled:
+        begin = point.time.replace(microsecond=0)
+        end = max(begin, time_of(max(seconds)))
+        yield ArchivedSpan(point.cluster, point.lineage, begin, end, window.start, window.end, is_sampled=True)
+        return
     rows = [
         [second for _, second in row] for _, row in groupby(enumerate(sorted(seconds)), lambda pair: pair[1] - pair[0])
     ]

@@ -47,6 +47,12 @@ class Window:
         return found
 
     @cached_property
+    def is_sampled(self) -> bool:
+        """Whether the runs of a timer have written it. Then most noted seconds are not followed by the next one."""
+        followed = sum(second + 1 in self.seconds for second in self.seconds)
+        return bool(self.batches) and 2 * followed < len(self.seconds)
+
+    @cached_property
     def last_noted(self) -> Pair | None:
         """The second that was noted last, and its revision. After a clock was set back, it is not the highest second."""
         if self.next is not None:  # a backup sorts the seconds, so only their revisions tell the order

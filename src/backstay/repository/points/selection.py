@@ -42,6 +42,7 @@ from backstay.repository.points.before_delete import before_delete
 from backstay.repository.points.extra_backups import regular_backups
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
+from backstay.text.times import moment_text
 
 LATEST = "latest"
 _WORDS = (LATEST, "yesterday", "today")
@@ -295,6 +296,13 @@ def _in_archive(
     known = [point.time for point in timeline.points if point.time.timestamp() < last + 1]
     if known and (locked := timeline.locked_after(max(*known, time_of(noted or 0)))) is not None:
         raise key_needed(timeline.repository, locked, f"read the archive at {wanted}")
+    if span.begin <= now and not span.is_day and (sample := _last_sample(timeline, last, noted)) is not None:
+        seen = sample.time or sample.point.time
+        if not span.names(seen):
+            timeline.repository.warn(
+                f"the last known moment before {wanted} is {moment_text(seen, now, seconds=True)} UTC"
+            )
+        return sample
     since = span.begin if span.length else None if backup is None else backup.time
     found = None if backup is None else State(backup)
     if noted is not None and (since is None or noted >= int(since.timestamp())):
@@ -314,6 +322,24 @@ def _in_archive(
         why=f"nearest: {', '.join(near)}{problem}",
         next_step=step or (f"{other_time}; or {_BACK_UP}" if problem else other_time),
     )
+
+
+def _last_sample(timeline: Timeline, second: int, noted: int | None) -> State | None:
+    """The last state before `second` that has a time, in the archive of a timer. `noted` is the last noted second before it.
+
+    Such an archive promises no certain second, so the time between two runs is no gap. None for the archive of a service, and
+    if a file after that state is damaged.
+    """
+    backup = next((point for point in reversed(timeline.points) if point.time.timestamp() < second + 1), None)
+    nearest = noted if noted is not None else min(timeline.seconds, default=None)
+    if backup is None or nearest is None or not timeline.seconds[nearest].is_sampled:
+        return None
+    is_after_backup = noted is not None and noted > backup.time.timestamp()
+    state = timeline.at_second(nearest) if is_after_backup else State(backup)
+    is_cut_off = any(
+        window.problem and max(window.seconds, default=0) < second for window in timeline.after(state.point)
+    )
+    return None if is_cut_off else state
 
 
 def _problem_text(timeline: Timeline) -> str:

@@ -26,6 +26,7 @@ from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttem
 from backstay.backups.agent.status_findings import RUN_KILLED
 from backstay.backups.agent.troubles import host_problems
 from backstay.backups.agent.undelivered_alerts import read_undelivered
+from backstay.backups.archive import status_files
 from backstay.backups.archive.status_files import present_problems
 from backstay.backups.assessment.checks import changed_keys, lacking_files
 from backstay.backups.assessment.findings import KEYS_CHANGED
@@ -145,10 +146,16 @@ def cluster_status(
         status,
         findings=status.findings if timer is None else (*status.findings, timer),
         config=wiring.config,
+        kept_changes=_kept_changes(cluster, wiring.access.state_directory),
         etcd=etcd if status.retired is None else None,
         has_alert=bool(receivers) if wiring.access.configuration is not None else None,
         undelivered=tuple(read_undelivered(wiring.access.state_directory, receivers)),
     )
+
+
+def _kept_changes(cluster: Cluster, state: Path) -> dict[str, status_files.ArchiveReport]:
+    reports = {} if cluster.tier.changes is None else status_files.read_reports(state, cluster.name)
+    return {name: reports[name] for name in cluster.places if name in reports}
 
 
 def _receivers(access: Access) -> Iterator[Receiver]:

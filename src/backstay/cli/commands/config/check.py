@@ -13,6 +13,7 @@ from backstay.cli.options.shared import chosen_file, chosen_files, config_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
 from backstay.config.model import Configuration
+from backstay.config.objectives import unkept_changes
 from backstay.config.parser import Reading, check_file, text_with_newlines
 from backstay.config.problems import Mistake, nearest
 from backstay.config.toml_lines import line_of, lines_of_keys
@@ -67,6 +68,8 @@ def _checked(path: Path, call: Call) -> Reading:
     for cluster in reading.configuration.clusters.values():
         if burst := burst_warning(cluster.tier):
             call.reporting.warn(f"{path}: {cluster.name}: {burst}")
+        if unkept := unkept_changes(cluster):
+            call.reporting.warn(f"{path}: {cluster.name}: {unkept}")
     return reading
 
 

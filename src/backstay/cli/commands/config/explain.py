@@ -15,7 +15,14 @@ from backstay.cli.output.times import time_plain
 from backstay.config.model import Cluster, Form
 from backstay.config.objectives import Copy, Promise, promise_of
 from backstay.config.parser import load
-from backstay.policy.effect import backups_a_day, describe_kept, describe_starts, kept_backups, next_starts
+from backstay.policy.effect import (
+    backups_a_day,
+    describe_changes,
+    describe_kept,
+    describe_starts,
+    kept_backups,
+    next_starts,
+)
 from backstay.resolve.repository_names import named_cluster
 from backstay.text.values import span_text
 
@@ -66,6 +73,7 @@ def _promise_plain(cluster: Cluster, promise: Promise, now: datetime) -> dict[st
         "keep": str(tier.keep),
         "rto": str(tier.rto),
         "rpo": str(tier.rpo),
+        "keep_changes": None if tier.changes is None else str(tier.changes),
         "archive": None if tier.archive is None else str(tier.archive),
         "schedule": None if tier.schedule is None else tier.schedule.cron.text,
         "timezone": str(tier.zone),
@@ -108,6 +116,7 @@ def _promise_text(cluster: Cluster, promise: Promise, now: datetime) -> str:
         ("Kept", describe_kept(tier)),
         ("Deleted by", _MAINTAINS if cluster.maintain else _DOES_NOT_MAINTAIN),
         *((("Any second", f"of the last {tier.archive}"),) if tier.archive is not None else ()),
+        *((("Changes", f"the timer keeps {describe_changes(tier.changes)}"),) if tier.changes is not None else ()),
         *((copy.name, rules) for copy in promise.copies if (rules := _rules(copy, promise))),
         ("Missing", "; ".join(promise.missing) or "nothing; the 3-2-1 rule is met"),
     ]

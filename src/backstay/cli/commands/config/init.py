@@ -38,7 +38,7 @@ from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.etcd.transport.diagnosis import unexpected_tls
 from backstay.host import systemd
-from backstay.policy.effect import burst_warning, describe_kept, describe_schedule
+from backstay.policy.effect import burst_warning, describe_changes, describe_kept, describe_schedule
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
@@ -114,7 +114,12 @@ def _given_counts(
     "--archive",
     default="",
     metavar="PERIOD",
-    help="Also store every change, so that you can restore any second of the last PERIOD, such as 7d.",
+    help="Let a service store every change within seconds, so that you can restore any second of the last PERIOD, such as 7d.",
+)
+@click.option(
+    "--no-archive",
+    is_flag=True,
+    help="Keep only backups. By default, the timer also keeps every change for seven days.",
 )
 @_count_options
 @click.option(
@@ -148,6 +153,7 @@ def command(
     schedule: str,
     timezone: str,
     archive: str,
+    no_archive: bool,
     counts: Mapping[str, int],
     keys: Path | None,
     alert: tuple[str, ...],
@@ -174,6 +180,8 @@ def command(
         )
     if file.exists() and not (places and file.is_file()):
         raise _exists_error(file)
+    if archive and no_archive:
+        raise errors.USAGE.error("--archive and --no-archive contradict each other", next_step="leave out one of them")
     recipients = labelled_recipients(recipient)
     for label, public in recipients:
         new_recipient(label, public)  # refuse a mistake before anything is created
@@ -194,7 +202,9 @@ def command(
     settings, lacking = _with_companions(settings, host_root(environment))
     access = Access.from_arguments((), environment)
     settings = replace(settings, metrics_dir=os.path.abspath(metrics_dir) if metrics_dir else "")
-    text = text_of(replace(settings, receivers=receivers, state_directory=access.personal_state, changes=changes))
+    settings = replace(settings, receivers=receivers, state_directory=access.personal_state, changes=changes)
+    is_of_earlier_release = file.exists() and file.read_bytes() == text_of(settings).encode()
+    text = text_of(replace(settings, keeps_changes=not (archive or no_archive or is_of_earlier_release)))
     configuration = read(text.encode()).require(str(file))
     chosen = configuration.clusters[settings.cluster].tier
     password = {"BACKSTAY_PASSWORD": connection.password} if connection.password else {}
@@ -416,7 +426,8 @@ def as_text(
     has_alert: bool,
 ) -> str:
     """The result for people: the files, the keys to move away, and the next commands."""
-    effect = [("Backups", describe_schedule(tier, now)), ("Kept", describe_kept(tier))]
+    changes = "" if tier.changes is None else f"; {describe_changes(tier.changes)}"
+    effect = [("Backups", describe_schedule(tier, now)), ("Kept", describe_kept(tier) + changes)]
     if not has_alert:
         effect.append(("Alerts", NO_ALERT))
     if dry_run:

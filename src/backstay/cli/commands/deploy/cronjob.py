@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import click
 from click.core import ParameterSource
 
 from backstay import errors
-from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.deployment import Deployment, cron_text
 from backstay.backups.deploy.kubernetes import cronjob_objects
 from backstay.backups.deploy.pod import FILES, SERVICE_USER, SYSTEM, PodOptions, ServiceOptions
 from backstay.cli.commands.deploy.manifests import manifest_name, manifest_text, manifests_heading
@@ -27,6 +28,7 @@ from backstay.resolve.deployments import deployment_of
 from backstay.runtime import machine
 from backstay.text.values import span_text
 
+_HISTORY_OF_KUBERNETES = timedelta(minutes=5)
 IMAGE = "backstay:latest"
 
 
@@ -249,6 +251,7 @@ def cronjob(
     )
     if options.schedule:
         _tell_schedule(options.schedule, deployment, call.reporting)
+    _tell_changes_at_risk(options, deployment, call.reporting)
     for alert in (receiver for receiver in load(chosen_file(config)).receivers if receiver.startswith("/")):
         call.reporting.warn(
             f"the pods can send alerts only if their image has the program `{alert.split()[0]}`; alerts by mail or web hook "
@@ -288,8 +291,29 @@ def _schedule(text: str) -> str:
         ) from problem
 
 
+def _tell_changes_at_risk(options: PodOptions, deployment: Deployment, reporting: Reporting) -> None:
+    """Say so if the pods cannot do what `keep_changes` asks for."""
+    if deployment.unkept_changes:
+        reporting.warn(deployment.unkept_changes)
+    if not deployment.keeps_changes:
+        return
+    pause = longest_pause(options.schedule or cron_text(deployment.minutes))
+    at_risk = f"up to {span_text(deployment.rpo)} of changes are at risk in spite of `keep_changes`"
+    if pause >= _HISTORY_OF_KUBERNETES:
+        reporting.warn(
+            f"{at_risk}: the pods start up to {span_text(pause)} apart, and Kubernetes compacts etcd's history after "
+            f"{span_text(_HISTORY_OF_KUBERNETES)}; add --schedule '*/2 * * * *'"
+        )
+    if not (options.node or deployment.service_namespace):
+        reporting.warn(
+            f"with several control planes, {at_risk}: a pod lacks the state of the other nodes; add --node NAME"
+        )
+
+
 def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) -> None:
     """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
+    if deployment.schedule and longest_pause(schedule) <= timedelta(minutes=deployment.minutes):
+        return
     if deployment.schedule:
         reporting.warn(
             f"according to backstay.toml, backups start {deployment.schedule}. The option --schedule only sets how often "

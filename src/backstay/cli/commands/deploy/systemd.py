@@ -154,6 +154,8 @@ def systemd(
 
         remove_units(call, deployment, directory, chosen_file(config).absolute())
         return ExitStatus.OK
+    if deployment.unkept_changes:
+        call.reporting.warn(deployment.unkept_changes)
     key = host_path(wanted.identity, "--identity") if wanted.identity else None
     units = systemd_units(deployment, words, configuration=config_path, identity=key)
     if start and not call.dry_run:

@@ -65,9 +65,8 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
 
     def text() -> str:
         archive = f"The archive loses these times, or a part of them:\n\n{spans_table(lost)}\n\n" if lost else ""
-        if lost is None:
-            archive = "The archive may lose times too. To see which, add --identity FILE.\n\n"
-        return archive + as_text(plan, policy_source, verbose=call.reporting.verbose) + _how_to_apply(plan)
+        unknown = "\nThe archive may lose times too. To see which, add --identity FILE." if lost is None else ""
+        return archive + as_text(plan, policy_source, verbose=call.reporting.verbose) + unknown + _how_to_apply(plan)
 
     call.show(data, text)
     return ExitStatus.REFUSED if plan.refused else ExitStatus.OK

@@ -1,0 +1,264 @@
+"""The archive that the runs of a timer keep, with `keep_changes` (decision 0101).
+
+    catch_up   store the changes since the last run as one batch in each repository, unless another host does that
+    restart    make an extra backup where the archive cannot go on, a few times a day at most
+    meanwhile  go on during a long backup or drill, while no timer starts another run
+
+This is a default, so it must never make things worse. Whatever fails is only noted in the report of its repository, which `status`
+shows. It changes no exit status, and sends no alert.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import threading
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+from backstay import errors
+from backstay.backups.agent.deletion_claims import claim_extra_backup
+from backstay.backups.agent.destination import Stored
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.scheduler import CopyOutcome
+from backstay.backups.archive.continuity import HistoryEndsError, OtherHistoryError
+from backstay.backups.archive.other_hosts import last_batch_after
+from backstay.backups.archive.root_backup import archive_directory, newest_root
+from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports
+from backstay.backups.create.host_state import lock_file
+from backstay.backups.retention.spare_room import require_spare_room
+from backstay.durable.state_directory import StateDirectory
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.policy.archive import is_abandoned, may_restart
+from backstay.policy.deletions import of_last_day
+from backstay.policy.retention.policy import DAY
+from backstay.repository import object_names
+from backstay.repository.repository import Repository
+from backstay.runtime.clock import Clock
+from backstay.runtime.workers import Workers, outcome
+from backstay.telemetry.log import describe_failure
+
+if TYPE_CHECKING:
+    from backstay.backups.create.live_snapshot import ReadCluster
+
+_log = logging.getLogger(__name__)
+
+EVERY_SECONDS = 90.0
+"""The pause between two batches of a long run."""
+_READING_SECONDS = 15.0
+"""A longer backlog is left to the next run, because a backup may be waiting."""
+_PATIENCE_SECONDS = 30.0
+_CLAIM_LASTS = timedelta(minutes=3)
+_MOST_LOOKS = 8
+
+
+class _Look(NamedTuple):
+    """etcd had this revision at this time, or later."""
+
+    time: datetime
+    revision: int
+    database_bytes: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class TimerArchive:
+    """The archive of one cluster in its repositories, during one run. No method raises an error."""
+
+    promised: Promised
+    copies: Sequence[RepositoryCopy]
+    state: Path
+    connect: Callable[[], ConnectionOptions]
+    clock: Clock
+    workers: Workers
+    _ended: dict[str, HistoryEndsError] = field(default_factory=dict)
+    """Why the archive cannot go on, by repository."""
+    _working: threading.Lock = field(default_factory=threading.Lock)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether it needs a new backup in some repository."""
+        return bool(self._ended)
+
+    def catch_up(self, *, is_backup_running: bool = False) -> None:
+        """Store what has changed. A running backup needs the batches of the spool, to begin its own."""
+        with self._working:
+            before = self._reports()
+            for name, result in self._catch_up_in_all(before, prunes=not is_backup_running).items():
+                if isinstance(result, ArchiveReport):
+                    self._save(name, result)
+                elif not isinstance(result, errors.RunAtWork):  # then the report belongs to the one at work
+                    self._save(name, replace(before[name], paused=str(result)))
+
+    @contextmanager
+    def meanwhile(self) -> Iterator[None]:
+        """Catch up regularly during the block."""
+        is_over = threading.Event()
+
+        def repeat() -> None:
+            while not is_over.wait(EVERY_SECONDS):
+                self.catch_up(is_backup_running=True)
+
+        thread = threading.Thread(target=repeat, name="backstay-archive", daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            is_over.set()
+        thread.join()  # not after an error or a signal: a batch is written whole, or not at all
+
+    def restart(
+        self, names: Collection[str], open_source: Callable[[], AbstractContextManager[ReadCluster]]
+    ) -> tuple[CopyOutcome, ...]:
+        """Make one extra backup for those of these repositories whose archive has ended. Returns the stored ones."""
+        now = self.clock.now()
+        tried = [time for report in self._reports().values() for time in report.restarts]
+        ended = [copy for copy in self.copies if copy.name in names and copy.name in self._ended]
+        if not ended or not may_restart(tried, now):
+            return ()
+        claims = self.workers.work({copy.name: partial(self._claim, copy, now) for copy in ended}, _PATIENCE_SECONDS)
+        copies = [copy for copy in ended if claims[copy.name] is True]
+        results = outcome(lambda: self._back_up(copies, open_source, now)) if copies else {}
+        if isinstance(results, errors.BackstayError):
+            _log.info("the archive was not restarted: %s", describe_failure(results))
+            return ()
+        return tuple(CopyOutcome(name, stored) for name, stored in results.items() if isinstance(stored, Stored))
+
+    def _catch_up_in_all(
+        self, before: Mapping[str, ArchiveReport], *, prunes: bool
+    ) -> Mapping[str, ArchiveReport | errors.BackstayError]:
+        self._ended.clear()
+        look = outcome(self._look)
+        if isinstance(look, errors.BackstayError):
+            return dict.fromkeys(before, look)
+        jobs = {
+            copy.name: partial(self._catch_up_in, copy, before[copy.name], look, prunes=prunes) for copy in self.copies
+        }
+        return self.workers.work(jobs, _PATIENCE_SECONDS)
+
+    def _look(self) -> _Look:
+        from backstay.backups.archive.member_reader import newest_revision
+        from backstay.etcd.client import Client
+
+        time = self.clock.now()
+        with Client(self.connect()) as client:
+            return _Look(time, newest_revision(client), client.maintenance.status().database_size_bytes)
+
+    def _catch_up_in(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, *, prunes: bool) -> ArchiveReport:
+        if look.revision == before.revision and not before.paused:  # without a request to the storage
+            return replace(before, until=look.time)
+        with self._only_one(copy), copy.opened() as repository:
+            state = copy.state_of(repository)
+            root = newest_root(archive_directory(state.directory, copy.cluster))
+            if root is None and not state.lineage(copy.cluster):  # a pod without a state would restart in every run
+                return replace(before, paused="this host remembers no backup on which changes could build")
+            if root is None:
+                return self._end(copy, before, HistoryEndsError("no backup was made since `keep_changes` was set"))
+            if batch := last_batch_after(repository.store, root, before.other_batch):
+                return self._stand_by(copy, before, look, batch)
+            before = replace(before, other_batch="", looks=())
+            require_spare_room(repository, root.lineage, copy.retention, copy.tools.spill, look.database_bytes)
+            try:
+                return self._store_changes(copy, repository, before, prunes=prunes)
+            except HistoryEndsError as end:
+                return self._end(copy, before, end)
+
+    def _store_changes(
+        self, copy: RepositoryCopy, repository: Repository, before: ArchiveReport, *, prunes: bool
+    ) -> ArchiveReport:
+        from backstay.backups.archive.service import catch_up
+
+        status = catch_up(
+            repository,
+            copy.state_of(repository),
+            copy.cluster,
+            self.connect(),
+            clock=self.clock,
+            entropy=copy.tools.entropy,
+            spill=copy.tools.spill,
+            seconds=_READING_SECONDS,
+            prunes=prunes,
+        )
+        report = replace(before, waiting_bytes=status.waiting_bytes)
+        if status.problem is not None or status.waiting:
+            return replace(report, paused=str(status.problem or "the storage is too slow"))
+        if status.known is None:
+            return replace(report, paused="etcd has more changes than one run can read")
+        if status.revision != before.revision:
+            report = replace(report, last_batch=0 if status.until is None else int(status.until.timestamp()))
+        return replace(report, until=status.known, revision=status.revision, paused="")
+
+    def _stand_by(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, batch: str) -> ArchiveReport:
+        """Leave the archive to the host that has stored `batch`, unless that host has stopped."""
+        name = object_names.parse_batch(batch)
+        assert name is not None
+        looks = (*before.looks, (int(look.time.timestamp()), look.revision))[-_MOST_LOOKS:]
+        report = replace(before, revision=0, other_batch=batch, looks=looks, paused="")
+        was_abandoned = before.is_abandoned and batch == before.other_batch
+        if was_abandoned or is_abandoned(name.second, looks):
+            end = HistoryEndsError("the host that has kept the changes has stopped")
+            return self._end(copy, replace(report, is_abandoned=True), end)
+        return replace(report, is_abandoned=False)
+
+    def _end(self, copy: RepositoryCopy, report: ArchiveReport, end: HistoryEndsError) -> ArchiveReport:
+        self._ended[copy.name] = end
+        return replace(report, paused=f"{end}; that needs a new backup")
+
+    def _claim(self, copy: RepositoryCopy, now: datetime) -> bool:
+        """Whether this host may make the backup. The limit holds for all hosts together."""
+        with copy.open() as opened:
+            backups = opened.extra_backups(now - DAY)
+        times = [backup.time for backup in backups]
+        is_just_made = any(backup.host and abs(now - backup.time) < _CLAIM_LASTS for backup in backups)
+        if is_just_made or not may_restart(times, now):
+            return False
+        midnight = now.replace(hour=0, minute=0, second=0, microsecond=0)
+        return not claim_extra_backup(copy, max([midnight, *times]), now, _CLAIM_LASTS)
+
+    def _back_up(
+        self,
+        copies: Sequence[RepositoryCopy],
+        open_source: Callable[[], AbstractContextManager[ReadCluster]],
+        taken: datetime,
+    ) -> Mapping[str, Stored | errors.BackstayError]:
+        reports = self._reports()
+        for copy in copies:  # an attempt counts before it begins, or a full disk or a kill would repeat it in every run
+            report = reports[copy.name]
+            restarts = tuple(of_last_day([*report.restarts, taken], taken))
+            put_report(self.state, copy.cluster, copy.name, replace(report, restarts=restarts, holes=report.holes + 1))
+
+        differs = {name: str(end) for name, end in self._ended.items() if isinstance(end, OtherHistoryError)}
+
+        def store(copy: RepositoryCopy, source: ReadCluster) -> Stored:
+            with copy.open() as opened:
+                return opened.store(source, taken, is_extra=True, differs=differs.get(copy.name, ""))
+
+        with open_source() as source:
+            jobs = {copy.name: partial(store, copy, source) for copy in copies}
+            return self.workers.work(jobs, self.promised.copy_timeout.total_seconds())
+
+    @contextmanager
+    def _only_one(self, copy: RepositoryCopy) -> Iterator[None]:
+        """While a share hangs, a service must not leave one more thread behind in each run. Raises `RUN_AT_WORK`."""
+        descriptor = lock_file(StateDirectory(self.state).cluster(copy.cluster).archive_lock(copy.name))
+        try:
+            yield
+        finally:
+            if descriptor is not None:
+                os.close(descriptor)
+
+    def _reports(self) -> dict[str, ArchiveReport]:
+        """`problem` is left from a service, and would be reported as a failure."""
+        stored = read_reports(self.state, self.promised.cluster)
+        return {copy.name: replace(stored.get(copy.name, ArchiveReport()), problem="") for copy in self.copies}
+
+    def _save(self, name: str, report: ArchiveReport) -> None:
+        if report.paused:
+            _log.info("the archive in %s pauses: %s", name, report.paused)
+        with suppress(errors.BackstayError):
+            put_report(self.state, self.promised.cluster, name, report)

@@ -1,0 +1,292 @@
+"""With README's set-up, each run of the timer stores the changes since the last one. etcd is real, and the keys are moved away."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.backups.agent import timer_archive
+from backstay.daemon.agent_run import AgentRun
+from backstay.etcd import Client, ConnectionOptions
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
+from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+
+THREE = ("cp1", "cp2", "cp3")
+
+
+class Day:
+    """An etcd that keeps the history of the last three runs, as under Kubernetes."""
+
+    def __init__(self, hosts: TimerHosts, etcd: EtcdProcess, client: Client) -> None:
+        self.hosts, self.etcd, self.client = hosts, etcd, client
+        self.revisions: list[int] = []
+        self._compacted = 0
+        for number in range(10):
+            client.kv.put(b"/lasting/%d" % number, b"value")
+
+    def set_up(self, names: Sequence[str] = ("cp1",), *options: str) -> None:
+        self.hosts.set_up(["--endpoints", self.etcd.endpoint, *options], names)
+
+    def change(self) -> int:
+        self.client.kv.delete_range(b"/passing")
+        self.client.kv.put(b"/passing", b"value")
+        self.revisions.append(self.client.kv.put(b"/counter", b"%d" % len(self.revisions)).header.revision)
+        return self.revisions[-1]
+
+    def compact(self, revision: int) -> None:
+        if revision > self._compacted:
+            self.client.kv.compact(revision, physical=True)
+            self._compacted = revision
+
+    def tick(self, names: Sequence[str] = ("cp1",), count: int = 1, minutes: int = 2) -> None:
+        for _ in range(count):
+            self.hosts.wait(minutes=minutes)
+            self.change()
+            self.compact(self.revisions[-4] if len(self.revisions) > 3 else 0)
+            for name in names:
+                self.hosts.timer(name)
+
+    def batches(self, below: str = "near") -> list[Path]:
+        return sorted((self.hosts.root / below).glob("**/log/0*/*/*/*"))
+
+    def json(self, *words: object, host: str = "cp1") -> Any:
+        return json.loads(self.hosts.must(*words, "-o", "json", host=host))
+
+    def at_risk(self) -> timedelta:
+        return timedelta(seconds=self.json("status")[0]["rpo"]["now_seconds"])
+
+    def require_newest_state(self, *options: object, host: str = "cp1") -> None:
+        """A restore has every key of etcd, with its value and its revisions."""
+        file = self.hosts.root / "restored.db"
+        self.hosts.must("restore", "--to", file, *options, host=host)
+        live = ("live", "--endpoints", self.etcd.endpoint)
+        assert self.json("keys", file) == self.json("keys", *live)
+        assert self.hosts.must("get", file, "/counter") == self.hosts.must("get", *live, "/counter")
+        file.unlink()
+
+    def require_every_revision(self) -> None:
+        for number, revision in enumerate(self.revisions):
+            assert self.hosts.must("get", f"near@{revision}", "/counter", "-i", self.hosts.key).split()[-1] == str(
+                number
+            )
+
+
+@pytest.fixture
+def day(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Day]:
+    monkeypatch.setattr("backstay.cluster.etcd_binary.USUAL_PLACES", ())
+    with (
+        EtcdProcess(peers.newest(), tmp_path / "etcd") as etcd,
+        Client(ConnectionOptions.of([etcd.endpoint])) as client,
+        timer_hosts(tmp_path / "hosts") as hosts,
+    ):
+        yield Day(hosts, etcd, client)
+
+
+def test_each_run_stores_one_batch_and_a_run_without_changes_none(day: Day) -> None:
+    day.set_up()
+    day.tick(count=7)
+    day.hosts.wait(hours=3)
+    day.hosts.timer()
+    assert (len(day.batches()), len(day.batches("cp1"))) == (7, 3)
+    assert day.at_risk() < timedelta(minutes=2)
+    assert "each is kept for 7 days" in day.hosts.must("status")
+    day.require_newest_state()
+    day.require_every_revision()
+    assert not day.hosts.backups(extra=True) and not day.hosts.alerts
+
+    day.batches()[-1].unlink()
+    assert day.at_risk() > timedelta(hours=3)
+
+
+def test_a_time_between_two_runs_gives_the_run_before_it_and_says_so(day: Day) -> None:
+    day.set_up()
+    day.tick(count=2)
+    between = day.hosts.now() + timedelta(minutes=1)
+    day.tick(count=2, minutes=4)
+    for written in (f"{between:%Y-%m-%dT%H:%M}", f"{between:%Y-%m-%dT%H:%M:%S}"):
+        said = day.hosts.type("restore", "--at", written, "--to", f"{len(written)}.db", "-o", "json")
+        assert (said.status, json.loads(said.out)["revision"]) == (0, day.revisions[1])
+        assert "the last known moment before" in said.err
+
+
+def test_changes_stay_for_seven_days_without_a_gap_and_then_expire(day: Day) -> None:
+    day.set_up()
+    day.tick(count=4)
+    first = day.batches()
+    day.hosts.must("backup")  # `keep_daily` alone would now drop the backup that these batches follow
+    for _ in range(6):
+        day.tick(minutes=24 * 60 - 4)
+        day.tick(count=2)
+    day.require_every_revision()
+    (span,) = day.json("list", "--archive", "-i", day.hosts.key)
+    assert span["last_revision"] == day.revisions[-1]
+    day.tick(count=5, minutes=24 * 60)
+    assert not set(first) & set(day.batches())
+    assert not day.hosts.backups(extra=True) and not day.hosts.alerts
+
+
+def test_after_a_long_reboot_one_extra_backup_restarts_the_archive(day: Day) -> None:
+    day.set_up()
+    day.tick()
+    day.etcd.stop()
+    day.hosts.timer()
+    assert "no changes are saved in near" in day.hosts.must("status")
+    day.etcd.start()
+    day.tick(names=(), count=5)
+    day.tick(count=3)
+    assert len(day.hosts.backups(extra=True)) == 1
+    day.require_newest_state()
+    assert "Paused" not in day.hosts.must("status") and not day.hosts.alerts
+
+
+def test_a_script_that_keeps_compacting_costs_six_snapshots_a_day_and_no_alert(day: Day) -> None:
+    day.set_up(THREE[:2])
+    for _ in range(23):
+        day.hosts.wait(hours=1)
+        day.compact(day.change())
+        day.hosts.timer("cp1")
+        day.hosts.timer("cp2")
+    assert len(day.hosts.backups(extra=True)) == 6
+    assert "no changes are saved in near: etcd has compacted" in day.hosts.must("status")
+    assert day.at_risk() > timedelta(hours=1)
+    assert not day.hosts.alerts
+
+
+def test_a_share_that_is_away_between_two_backups_pages_nobody(day: Day) -> None:
+    day.set_up()
+    near = day.hosts.root / "near"
+    day.tick()
+    away = near.rename(near.with_name("away"))
+    day.tick(count=5)
+    away.rename(near)
+    day.tick(count=2)
+    day.require_newest_state()
+    assert not day.hosts.alerts
+
+
+def test_without_room_for_the_next_backups_the_archive_yields_to_them(
+    day: Day, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    day.set_up()
+    (base,) = (day.hosts.root / "near").glob("runs/*/base/*/*/*/*")
+    with monkeypatch.context() as patch:
+        free = 4 * base.stat().st_size
+        patch.setattr("backstay.durable.free_space.free_bytes", lambda path: free if path.name == "near" else 1 << 40)
+        day.tick(count=6)
+        assert not day.batches() and not day.hosts.backups(extra=True)
+        assert "the next scheduled backups" in day.hosts.must("status")
+    day.tick(count=2)
+    day.require_newest_state()
+    assert not day.hosts.alerts
+
+
+@pytest.mark.parametrize("phase", ["back_up", "drill_and_delete"])
+def test_a_long_run_goes_on_storing_changes(day: Day, monkeypatch: pytest.MonkeyPatch, phase: str) -> None:
+    day.set_up()
+    original = getattr(AgentRun, phase)
+
+    def slowly(*arguments: Any) -> Any:
+        for _ in range(3):
+            count = len(day.batches())
+            revision = day.client.kv.put(b"/counter", b"%d" % len(day.revisions)).header.revision
+            day.revisions.append(revision)
+            assert wait_until(lambda count=count: len(day.batches()) > count, SystemClock(), timeout=60)
+            day.compact(revision)
+        return original(*arguments)
+
+    monkeypatch.setattr(timer_archive, "EVERY_SECONDS", 0.05)
+    monkeypatch.setattr(AgentRun, phase, slowly)
+    day.hosts.must("run", "--now")
+    day.require_every_revision()
+
+
+def test_three_hosts_store_a_change_once_and_one_goes_on_if_that_host_dies(day: Day) -> None:
+    day.set_up(THREE)
+    day.tick(THREE)  # until cp3 has stored a batch, the others cannot know that it will
+    before = len(day.batches())
+    day.tick(THREE, count=4)
+    for _ in range(4):  # a quiet etcd is no sign of a dead host
+        day.hosts.wait(minutes=2)
+        for name in THREE:
+            day.hosts.timer(name)
+    day.tick(THREE)
+    assert (len(day.batches()) - before, day.hosts.backups(extra=True)) == (5, [])
+    day.require_newest_state(host="cp3")
+
+    day.tick(THREE[:2], count=5)
+    assert len(day.hosts.backups(extra=True)) == 1
+    before = len(day.batches())
+    day.tick(THREE, count=3)
+    assert len(day.batches()) - before == 3
+    day.require_newest_state("-i", day.hosts.key, host="another")
+    day.require_every_revision()
+    assert not day.hosts.alerts
+
+
+def test_the_archive_follows_the_turns_of_the_nightly_backups(day: Day) -> None:
+    day.set_up(THREE)
+    for _ in range(3):
+        day.tick(THREE, minutes=24 * 60 - 10)
+        day.tick(THREE, count=3)
+        before = len(day.batches())
+        day.tick(THREE, count=2)
+        assert len(day.batches()) - before == 2
+    day.require_every_revision()
+    assert not day.hosts.backups(extra=True) and not day.hosts.alerts
+
+
+def test_changes_of_another_history_never_join_the_archived_ones(day: Day) -> None:
+    day.set_up()
+    day.tick()
+    day.etcd.stop()
+    earlier = shutil.copytree(day.etcd.data_dir, day.hosts.root / "earlier")
+    day.etcd.start()
+    day.tick()
+    day.etcd.stop()
+    shutil.rmtree(day.etcd.data_dir)
+    earlier.rename(day.etcd.data_dir)
+    day.etcd.start()
+    for number in range(5):
+        day.client.kv.put(b"/other/%d" % number, b"value")
+    day.hosts.timer()
+    day.client.kv.put(b"/other/last", b"value")
+    day.hosts.timer()
+    day.require_newest_state()
+
+
+def test_an_existing_file_keeps_its_behaviour_until_it_gets_the_line(day: Day) -> None:
+    day.set_up(("cp1",), "--no-archive")
+    day.tick(count=2)
+    assert not day.batches() and "Changes" not in day.hosts.must("status")
+    day.hosts.configure('keep_changes = "7d"')
+    day.tick(count=2)
+    assert len(day.batches()) == 1
+    day.require_newest_state()
+
+
+def test_the_set_up_of_an_earlier_release_can_be_repeated(day: Day) -> None:
+    line = ("config", "init", "--endpoints", day.etcd.endpoint, "--to", "near")
+    day.hosts.must(*line, "--no-archive")
+    assert not day.json(*line)["written"]
+
+
+def test_a_set_up_that_cannot_keep_changes_says_what_is_at_risk(day: Day) -> None:
+    day.set_up()
+    cronjob = ("deploy", "cronjob", "--image", "backstay:test")
+    said = day.hosts.type(*cronjob, "--node", "cp1").err
+    assert "of changes are at risk" in said and "--schedule '*/2 * * * *'" in said
+    assert "lacks the state" in day.hosts.type(*cronjob, "--schedule", "*/2 * * * *").err
+    assert "warning" not in day.hosts.type(*cronjob, "--node", "cp1", "--schedule", "*/2 * * * *").err
+    recipient = next(word for word in day.hosts.key.read_text().split() if word.startswith("age1"))
+    text = day.hosts.config.read_text().replace("identity =", f'form = "plain"\nrecipients = ["{recipient}"]\n#')
+    day.hosts.config.write_text(text)
+    assert "plain files cannot keep changes" in day.hosts.type("config", "check").err
