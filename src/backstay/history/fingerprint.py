@@ -24,6 +24,7 @@ from backstay.snapshot import native_walk
 from backstay.snapshot.opened import OpenedStore
 from backstay.sources.source import NEWEST, EntryFields
 from backstay.sources.stored import StoredSource
+from backstay.text.values import after_prefix
 
 _OF_CONTROL_PLANE = re.compile(
     rb"compact_rev_key|(?:%b)(?:%b)"
@@ -54,6 +55,9 @@ _WORKLOADS = frozenset(
     (b"pods", b"replicasets", b"jobs", b"controllerrevisions", b"services/endpoints", b"endpointslices")
 )
 """Controllers create and delete these by the hundred, in a node upgrade or overnight. So their number shows no loss."""
+_NEVER_COUNTED = re.compile(
+    rb"(?:%b)(?:events|leases|minions|%b)/" % (b"|".join(map(re.escape, KUBERNETES_PREFIXES)), b"|".join(_WORKLOADS))
+)
 _ROLLOUTS = ("replicasets", "controllerrevisions")
 _ALSO_OF_USERS = frozenset(("clusterroles", "clusterrolebindings", "priorityclasses", "roles", "rolebindings"))
 """A control plane writes some of these, so they are not counted. Nothing brings back those that people wrote."""
@@ -86,6 +90,13 @@ def kind_of(key: bytes, lease: int) -> KeyKind:
 def is_counted(key: bytes, lease: int) -> bool:
     """Whether a key counts for the rule of `key_loss`: a user has written it, it does not expire, and it is not a workload."""
     return kind_of(key, lease) is KeyKind.USER and resource_of(key) not in _WORKLOADS
+
+
+def seek_counted(key: bytes) -> bytes:
+    """A `Selection.seek` that skips the busiest resources, of which no key `is_counted`."""
+    while found := _NEVER_COUNTED.match(key):
+        key = after_prefix(found[0])
+    return key
 
 
 def is_workload(resource: str) -> bool:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 
-from backstay.history.fingerprint import Fingerprint, KeyKind, is_counted
+from backstay.history.fingerprint import Fingerprint, KeyKind, is_counted, seek_counted
+from backstay.sources.repository.source import RepositorySource
 from backstay.sources.selection import Selection
 from backstay.sources.source import Source
 from backstay.text.values import Revision
@@ -19,6 +20,10 @@ def revision_before_deletion(source: Source, state: Fingerprint, since: int, max
     start = Revision(max(since, source.compact_revision, 1))
     if not may_have_mass_deletion(state, start, max_key_loss):
         return None
+    if isinstance(source, RepositorySource):  # a day of an archive has millions of records
+        deleted_keys = source.deleted_keys(Revision(start + 1), seek_counted)
+        if sum(is_counted(key, 0) for key in deleted_keys) <= _allowed_loss(state, max_key_loss):
+            return None
     changes: Counter[int] = Counter()
     for created, deleted in _lives_of_deleted_keys(source, start):
         changes[created] += 1
@@ -49,13 +54,14 @@ def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
 
 def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, int]]:
     """The revisions at which each counted key that no longer exists was last created, and deleted."""
+    counted = Selection(seek=seek_counted)
     existing: dict[bytes, int] = {
         entry.key: entry.create_revision
-        for entry in source.keys(Selection(), start, sizes=False)
+        for entry in source.keys(counted, start, sizes=False)
         if is_counted(entry.key, entry.lease)
     }
     deleted: dict[bytes, tuple[int, int]] = {}
-    for revision, item in source.records(Selection(), Revision(start + 1)):
+    for revision, item in source.records(counted, Revision(start + 1)):
         created = existing.pop(item.key, None)
         deleted.pop(item.key, None)
         if revision.tombstone and created is not None:

@@ -18,7 +18,7 @@ from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries, 
 from backstay.history.breaks import find_break, is_accepted
 from backstay.history.deletion_files import DeletionFiles
 from backstay.history.deletions import find_deletion
-from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of
+from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of, is_counted, seek_counted
 from backstay.history.heads import KnownState, find_heads
 from backstay.history.last_backups import LastBackup, LastBackups, all_last_backups
 from backstay.history.mass_deletion import revision_before_deletion
@@ -210,3 +210,12 @@ def test_the_golden_deletion_is_written_and_read_and_a_damaged_one_is_missing(tm
     assert files.read("5d1c-2") == followed
     file.write_bytes(file.read_bytes()[:-5])
     assert files.read("5d1c-2") is None
+
+
+@pytest.mark.parametrize("prefix", [b"/registry/", b"/kubernetes.io/", b"/other/"])
+def test_the_search_for_a_mass_deletion_skips_no_counted_key(prefix: bytes) -> None:
+    resources = [b"events", b"events.example.com/things", b"jobs", b"leases", b"minions", b"pods", b"podtemplates"]
+    resources += [b"secrets", b"services/endpoints", b"services/specs"]
+    keys = [b"%b%b/shop/web" % (prefix, resource) for resource in resources]
+    skipped = {other for key in keys for other in keys if key <= other < seek_counted(key)}
+    assert skipped == {key for key in keys if not is_counted(key, 0)}

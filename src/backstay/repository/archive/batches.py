@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore
+from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.object_encryption import EpochKey, ObjectClass, damaged
 from backstay.crypto.signatures import SigningKey
 from backstay.repository import object_names
@@ -23,6 +24,9 @@ from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Repository
 from backstay.repository.run.reader import Keys, RunReader
 from backstay.repository.run.writer import RunFacts, WrittenRun, write_log
+
+_WINDOW_BYTES = 256 << 10
+"""A restore reads all batches of a day side by side."""
 
 
 class Batch(NamedTuple):
@@ -75,7 +79,13 @@ def open_batch(
     Raises `SIGNATURE_WRONG`, `OBJECT_MISSING`, `OBJECT_DAMAGED`, `KEY_UNAVAILABLE`.
     """
     reader = RunReader(
-        store or repository.store, name, size, ObjectClass.LOG, repository=repository.id, keys=keys or repository.key_of
+        store or repository.store,
+        name,
+        size,
+        ObjectClass.LOG,
+        repository=repository.id,
+        keys=keys or repository.key_of,
+        window=_WINDOW_BYTES,
     )
     notes = decode_notes(reader.notes(), repository, name, is_named=is_named)
     footer = reader.footer
@@ -92,6 +102,17 @@ def open_batch(
             where=name,
         )
     return Batch(reader, notes)
+
+
+def require_chain_content(chain: Sequence[Batch], reads_at_once: int) -> None:
+    """Prove the records of consecutive batches. Raises `OBJECT_DAMAGED`.
+
+    The signed notes of a batch have the SHA-256 of the file before it. So only the last one must be unpacked.
+    """
+    for call in ahead((batch.reader.authenticate for batch in chain[:-1]), reads_at_once):
+        call()
+    if chain:
+        require_content(chain[-1])
 
 
 def require_content(batch: Batch) -> None:

@@ -16,7 +16,7 @@ from dataclasses import replace
 
 from backstay import errors
 from backstay.errors.suggest import advice
-from backstay.repository.archive.batches import require_content
+from backstay.repository.archive.batches import require_chain_content
 from backstay.repository.archive.timeline import State
 from backstay.repository.archive.windows import Window, new_runs
 from backstay.repository.lineage.catalogue import facts_of
@@ -99,8 +99,7 @@ class MomentReader(PointReader):
         """The runs with the records of the window, after their content was proven."""
         if self._later is None:
             window = self._archived
-            for later in window.batches:
-                require_content(later)
+            require_chain_content(window.batches, self._repository.store.features().reads_at_once)
             self._later = [batch.reader for batch in window.batches] if window.next is None else self._of_next(window)
         return self._later
 

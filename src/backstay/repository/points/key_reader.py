@@ -77,6 +77,13 @@ class PointView:
             runs = [reader.records() for reader in readers]
         return merge.everything(merge.merged(runs), self.point.facts.rule, self._vanished)
 
+    def deletions(self, since: int, seek: Seek) -> Iterator[StoredRecord]:
+        """The deletions from the revision `since` on, in any order, without the keys that `seek` skips."""
+        for reader in (reader for reader in self._readers if reader.footer.end >= since):
+            reader.authenticate()
+            records = reader.within(b"", b"", seek=seek, since=since)
+            yield from (record for record in records if record.tombstone and record.main >= since)
+
     def alive_fields(self, at: int) -> Iterator[RecordFields]:
         """The `fields` of all keys that are `alive`. This is faster, because no value is decoded in Python."""
         if at == self.revision and self.point.has_digest:

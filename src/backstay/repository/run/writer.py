@@ -27,6 +27,8 @@ from backstay.repository.run.rows import encode_entries, encode_rows
 from backstay.runtime.quick_dataclass import dataclass
 
 FRAME_BYTES = 1 << 20
+_LOG_FRAME_BYTES = 128 << 10
+"""A restore holds one frame of each batch in memory, and a day has hundreds of batches."""
 """The approximate number of bytes of keys and values in one frame."""
 
 _MOST_WAITING = 3
@@ -125,7 +127,7 @@ def write_log(
 
     `notes` gets the SHA-256 over the contents of the other frames, and returns the content of the last frame.
     """
-    frames = _with_notes(_frames(records, encode_rows, _record_index, _record_size), notes)
+    frames = _with_notes(_frames(records, encode_rows, _record_index, _record_size, _LOG_FRAME_BYTES), notes)
     return _RunWriter(facts, repository, epoch, salt, spill).write(frames)
 
 
@@ -173,13 +175,14 @@ def _frames(
     encode: Callable[[list[Item]], bytes],
     index: Callable[[list[Item]], tuple[int, int, bytes]],
     size_of: Callable[[Item], int],
+    frame_bytes: int | None = None,
 ) -> Iterator[_Frame]:
     batch: list[Item] = []
     size = 0
     for item in items:
         batch.append(item)
         size += size_of(item)
-        if size >= FRAME_BYTES:
+        if size >= (frame_bytes or FRAME_BYTES):
             yield _Frame(encode(batch), len(batch), *index(batch))
             batch, size = [], 0
     if batch:
