@@ -29,26 +29,30 @@ class Host:
     def __init__(self, directory: Path, endpoint: str, *, commit: str = "", setting: str = "") -> None:
         directory.mkdir()
         config = directory / "backstay.toml"
-        self._environment = {
+        self.environment = {
             "BACKSTAY_STATE_DIR": str(directory / "state"),
             "BACKSTAY_HOST_ROOT": str(directory),
             "TZ": "UTC",
         }
         if commit:
-            self._environment["PYTHONPATH"] = str(commits.install(commit))
+            self.environment["PYTHONPATH"] = str(commits.install(commit))
         night = f"{datetime.now(UTC) + timedelta(hours=12):%H}:00"
         with contextlib.chdir(directory):
             measure.run(
                 [*PROGRAM, "config", "init", "--endpoints", endpoint, "--to", "near", "--schedule", night],
-                self._environment,
+                self.environment,
             )
         config.write_text(f"{config.read_text()}\n{setting}\n")
-        self._environment["BACKSTAY_CONFIG"] = str(config)
+        self.environment["BACKSTAY_CONFIG"] = str(config)
         self.run()
 
     def run(self) -> float:
         """The processor seconds of one start of the timer."""
-        return measure.run([*PROGRAM, "run", "--once"], self._environment).processor_seconds
+        return self.measure("run", "--once").processor_seconds
+
+    def measure(self, *words: str) -> measure.Measurement:
+        """Run a command on this host."""
+        return measure.run([*PROGRAM, *words], self.environment)
 
 
 def main(arguments: list[str]) -> None:

@@ -23,6 +23,7 @@ from subprocess import PIPE
 
 from backstay.host.api_server_readiness import readiness
 from bench import stores, surroundings
+from bench.busy_day import RUNS_A_DAY, BusyDay
 from bench.cells import OURS, remove
 from bench.document import publish
 from bench.files import SIZES
@@ -58,6 +59,7 @@ class Outage:
     def __init__(self, plane: ControlPlane, store: Store) -> None:
         self._plane = plane
         self._store = store
+        self._keys = store.live_keys
         self._backups = plane.root.with_name("backups")
         self._host = ProtectedHost(plane, self._backups)
         self._host.environment["PATH"] = str(plane.peer.etcd.parent)
@@ -66,16 +68,31 @@ class Outage:
         """Recover by hand, back up, and then lose the data and recover with backstay, twice from the same backup."""
         self._lose_data()
         by_hand = self._recover_by_hand()
-        self._host.configure(archives=False)
-        with self._host.config.open("a", encoding="utf-8") as config:
-            config.write("maintain = true\n")  # as `config init` does, for the daily drill
-        run([*OURS, "run", "--once"], self._host.environment)
+        self._back_up()
         with self._taken_back():
             self._lose_data()
             plan = run([*OURS, "recover", "--plan"], self._host.environment).seconds
             unattended = self._recover(is_read=False)
         self._lose_data()
         return Round(by_hand=by_hand, unattended=unattended, after_yes=self._recover(is_read=True), plan=plan)
+
+    def measure_day(self, day: BusyDay) -> tuple[float, float]:
+        """The seconds of `recover --yes` from a backup alone, and with the changes of a `day` after it."""
+        self._lose_data()
+        self._recover_by_hand()
+        self._back_up()
+        with self._taken_back():
+            self._lose_data()
+            alone = self._recover(is_read=False)
+        self._keys += day.store_batches(self._host.environment, RUNS_A_DAY)
+        self._lose_data()
+        return alone, self._recover(is_read=False)
+
+    def _back_up(self) -> None:
+        self._host.configure(archives=False)
+        with self._host.config.open("a", encoding="utf-8") as config:
+            config.write('maintain = true\nkeep_changes = "7d"\n')  # as `config init` does
+        run([*OURS, "run", "--once"], self._host.environment)
 
     @contextmanager
     def _taken_back(self) -> Iterator[None]:
@@ -132,7 +149,7 @@ class Outage:
             printed, problem = process.communicate()
         assert process.returncode == 0, problem
         report = json.loads(printed[printed.index(b"{") :])
-        assert (report["proof"], report["keys"]) == ("quarantine", self._store.live_keys), report
+        assert (report["proof"], report["keys"]) == ("quarantine", self._keys), report
         print(f"seconds of the steps: {report['seconds']}", file=sys.stderr)
         return seconds
 
@@ -169,6 +186,14 @@ def measure(store: Store, peer: Peer, directory: Path) -> Round:
     return found
 
 
+def compare_with_day(store: Store, peer: Peer, directory: Path, nodes: int) -> str:
+    """One round on a new host, with and without a day of changes."""
+    with tempfile.TemporaryDirectory(dir=directory) as place, ControlPlane(Path(place, "root"), peer) as plane:
+        plane.wait_ready()
+        alone, with_day = Outage(plane, store).measure_day(BusyDay(nodes))
+    return f"{store.label}: {alone:.1f} s, and {with_day:.1f} s with a day of {nodes} nodes; {surroundings.load()}"
+
+
 def line(store: Store, rounds: list[Round]) -> str:
     """One row of the table, with medians."""
     by_hand, *ours, plan = map(median, zip(*map(astuple, rounds), strict=True))
@@ -183,19 +208,23 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--runs", type=int, default=3, help="the table gives medians")
     parser.add_argument("--directory", type=Path, default=stores.cache_directory(), help="for the host's files")
     parser.add_argument("--write", action="store_true", help="put the results on their page")
+    parser.add_argument("--day-of", type=int, metavar="NODES", help="only measure what a day of changes adds")
     chosen = parser.parse_args(arguments)
     peer = surroundings.newest_peer()
     if peer is None:
         print("bench needs a release of etcd with etcdutl; `make peers` installs them")
         return 1
+    prepared = [stores.prepare(SIZES[size], stores.cache_directory()) for size in chosen.sizes.split(",")]
+    if chosen.day_of:
+        for store in prepared:
+            print(compare_with_day(store, peer, chosen.directory, chosen.day_of))
+        return 0
     lines = [
         INTRODUCTION,
         '| store | by hand | `recover --yes` | ratio | after "yes" | ratio | plan |',
         "|---|---:|---:|---:|---:|---:|---:|",
     ]
-    for size in chosen.sizes.split(","):
-        store = stores.prepare(SIZES[size], stores.cache_directory())
-        lines.append(line(store, [measure(store, peer, chosen.directory) for _ in range(chosen.runs)]))
+    lines += (line(store, [measure(store, peer, chosen.directory) for _ in range(chosen.runs)]) for store in prepared)
     method = f"Medians of {chosen.runs} runs; {surroundings.file_system(chosen.directory)}; {surroundings.load()}."
     document = "\n".join([*lines, "", f"{method} The kubelet and the API server are stand-ins."])
     print(document)

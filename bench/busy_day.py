@@ -1,0 +1,81 @@
+"""A day of the busy cluster, as the runs of a timer meet it and store it."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator, Mapping
+from itertools import islice
+from pathlib import Path
+
+from backstay.backups.archive.batch_writer import Cutter
+from backstay.backups.archive.root_backup import archive_directory
+from backstay.backups.archive.spool import Spool
+from backstay.backups.archive.uploader import Sender
+from backstay.config.parser import load
+from backstay.formats.mvcc import KeyValue, encode_key_value
+from backstay.repository.records import StoredRecord
+from backstay.resolve.repositories import Access, opened_repository, state_of
+from backstay.runtime.clock import SystemClock
+from backstay.telemetry import SilentReporter
+from bench.busy import FULL_WRITES, INTERVAL_SECONDS, BusyCluster, Write
+
+RUN_SECONDS = 120
+RUNS_A_DAY = 24 * 3600 // RUN_SECONDS
+_FULL_NODES = 990
+
+
+class BusyDay:
+    """The writes of a cluster with so many `nodes`."""
+
+    def __init__(self, nodes: int) -> None:
+        scale = nodes / _FULL_NODES
+        self._cluster = BusyCluster(scale=scale)
+        self._per_run = round(FULL_WRITES * scale * RUN_SECONDS / INTERVAL_SECONDS)
+        self._writes = self._all_writes()
+        self._versions: dict[bytes, tuple[int, int]] = {}
+        self.preload = list(self._cluster.preload())
+
+    def next_run(self) -> list[Write]:
+        """The writes between two runs."""
+        return list(islice(self._writes, self._per_run))
+
+    def store_batches(self, environment: Mapping[str, str], count: int) -> int:
+        """Add batches to the archive in `near`, without etcd, which would need hours. Returns the number of their live keys."""
+        configuration = load(Path(environment["BACKSTAY_CONFIG"]))
+        access = Access.from_arguments((), environment).of(configuration)
+        (cluster,) = configuration.clusters
+        with opened_repository(configuration.repositories["near"].location, access, SilentReporter()) as repository:
+            state = state_of(access, repository)
+            spool = Spool(archive_directory(state.directory, cluster), repository, is_pruned=True)
+            with Sender(repository, spool) as sender:
+                cutter = Cutter(
+                    repository, state, spool, sender, clock=SystemClock(), entropy=os.urandom, spill=state.directory
+                )
+                tail = cutter.last()
+                assert tail is not None
+                for _ in range(count):
+                    records = list(self._records(tail.end.revision))
+                    even_second = int(time.time()) // 2 * 2  # a timer notes no two seconds in a row
+                    tail.add(records, [(even_second, records[-1].main)], lambda _: {})
+                    cutter.cut(tail)
+                    sender.finish()
+                    cutter.prune(tail)
+        return len(self._versions)
+
+    def _all_writes(self) -> Iterator[Write]:
+        while True:
+            for part in self._cluster.interval():
+                yield from part
+
+    def _records(self, revision: int) -> Iterator[StoredRecord]:
+        for key, value in self.next_run():
+            if value is None and self._versions.pop(key, None) is None:
+                continue
+            revision += 1
+            item = KeyValue(key)
+            if value is not None:
+                created, version = self._versions.get(key, (revision, 0))
+                self._versions[key] = (created, version + 1)
+                item = KeyValue(key, created, revision, version + 1, value)
+            yield StoredRecord(key, revision, 0, value is None, encode_key_value(item))
