@@ -9,22 +9,24 @@ import hashlib
 import re
 from array import array
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from itertools import compress
 from typing import NamedTuple
 
 from backstay.formats import schema
-from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, has_controller
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, POD_MARKS, has_controller, is_of_pod
 from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries
 from backstay.repository.points.source import RecordIndex, classify
 from backstay.runtime import native
 from backstay.snapshot import native_walk
 from backstay.snapshot.opened import OpenedStore
-from backstay.sources.source import NEWEST, EntryFields
+from backstay.sources.prefilter import Sieve
+from backstay.sources.selection import Selection
+from backstay.sources.source import NEWEST, EntryFields, Source
 from backstay.sources.stored import StoredSource
-from backstay.text.values import after_prefix
+from backstay.text.values import Revision, after_prefix
 
 _OF_CONTROL_PLANE = re.compile(
     rb"compact_rev_key|(?:%b)(?:%b)"
@@ -146,11 +148,25 @@ class KeyTable:
     """Empty in a table of an earlier release."""
     unmanaged: list[int] = field(default_factory=list)
     """The positions of the users' workloads that no controller is known to replace, such as a bare Pod or Job."""
+    of_pods: dict[str, list[int]] | None = None
+    """For each of the `resources`, the positions of the keys that go with a Pod. None if no values were read for that.
+
+    `resources` still includes them, because its sum is compared with numbers that earlier releases have stored.
+    """
 
     @classmethod
-    def of(cls, entries: Iterable[EntryFields], is_managed: Callable[[bytes], bool] = lambda _: False) -> KeyTable:
-        """The table of `entries`, which are sorted by key. `is_managed` tells whether a key's workload has a controller."""
+    def of(
+        cls,
+        entries: Iterable[EntryFields],
+        is_managed: Callable[[bytes], bool] = lambda _: False,
+        of_pods: Container[bytes] | None = None,
+    ) -> KeyTable:
+        """The table of `entries`, which are sorted by key. `is_managed` tells whether a key's workload has a controller.
+
+        `of_pods` has the keys of the objects that go with a Pod.
+        """
         table, counts = cls(), Counter[bytes]()
+        positions: dict[str, list[int]] = {}
         folders: list[Folder] = []
         last: tuple[bytes, ...] = ()
         for key, create_revision, mod_revision, version, lease, _ in entries:
@@ -167,10 +183,14 @@ class KeyTable:
                 last = names
                 folders.append(Folder(len(table.hashes) - 1, resource.decode(), namespace.decode()))
             if kind is KeyKind.USER and resource not in _WORKLOADS:
-                counts[resource if resource in counts or len(counts) < _MOST_RESOURCES else b""] += 1
-            elif kind is KeyKind.USER and not is_managed(key):
+                counted = resource if resource in counts or len(counts) < _MOST_RESOURCES else b""
+                counts[counted] += 1
+                if of_pods and namespace and key in of_pods:
+                    positions.setdefault(counted.decode(), []).append(len(table.hashes) - 1)
+            elif kind is KeyKind.USER and key not in (of_pods or ()) and not is_managed(key):
                 table.unmanaged.append(len(table.hashes) - 1)
         table.resources = {resource.decode(): count for resource, count in counts.items()}
+        table.of_pods = None if of_pods is None else positions
         if len(folders) <= _MOST_FOLDERS:
             table.folders = tuple(folders)
         return table
@@ -183,12 +203,19 @@ class KeyTable:
         folders = self.folders or (Folder(start=0, resource="", namespace=""),)
         ends = [*(folder.start for folder in folders[1:]), len(self.hashes)]
         unmanaged = set(self.unmanaged)
+        of_pods = {at for positions in (self.of_pods or {}).values() for at in positions}
         for folder, end in zip(folders, ends, strict=True):
             if is_workload(folder.resource) and not (with_rollouts and folder.resource in _ROLLOUTS):
                 yield from ((self.hashes[at], folder) for at in range(folder.start, end) if at in unmanaged)
             else:
                 kinds = LASTING if folder.resource in _ALSO_OF_USERS else (KeyKind.USER,)
-                yield from ((self.hashes[at], folder) for at in range(folder.start, end) if self.kinds[at] in kinds)
+                own = (at for at in range(folder.start, end) if at not in of_pods)
+                yield from ((self.hashes[at], folder) for at in own if self.kinds[at] in kinds)
+
+    def resources_without_pods(self) -> dict[str, int]:
+        """`resources`, without the objects that are known to go with a Pod."""
+        of_pods = self.of_pods or {}
+        return {name: count - len(of_pods.get(name, ())) for name, count in (self.resources or {}).items()}
 
     def count(self, *kinds: KeyKind) -> int:
         """How many keys have one of these kinds."""
@@ -263,10 +290,19 @@ def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fi
         compact_revision=store.compact_revision,
         raft_index=raft_index_of(store) or None,
         records=records,
-        keys=KeyTable.of(source.key_fields(NEWEST), is_managed),
+        keys=KeyTable.of(source.key_fields(NEWEST), is_managed, keys_of_pods(source)),
         recoveries=recoveries_of(store),
         encryption=hashlib.sha256(sealing).hexdigest()[:16] if sealing else "",
     )
+
+
+def keys_of_pods(source: Source, revision: Revision = NEWEST) -> set[bytes]:
+    """The keys of the lasting objects that go with a Pod."""
+    if isinstance(source, StoredSource):
+        items = source.sifted_items(Selection(), revision, Sieve(needles=POD_MARKS, lets_through=lambda _: False))
+    else:
+        items = source.items(Selection(seek=seek_counted), revision)
+    return {item.key for item in items if not item.lease and is_of_pod(item.value)}
 
 
 def before_unused_bump(state: Fingerprint, store: OpenedStore) -> Fingerprint:

@@ -35,6 +35,7 @@ def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
         **({} if state.keys.resources is None else {"resources": state.keys.resources}),
         **({"folders": state.keys.folders} if state.keys.folders else {}),
         **({"unmanaged": state.keys.unmanaged} if state.keys.unmanaged else {}),
+        **({} if state.keys.of_pods is None else {"of_pods": state.keys.of_pods}),
         "records": len(state.records.mains),
         "keys": len(state.keys.hashes),
         "crc32": _checksum(state.records, state.keys),
@@ -66,6 +67,8 @@ def read_fingerprint(file: BinaryIO) -> Fingerprint:
         lengths, checksum = {name: int(header[name]) for name in ("records", "keys")}, header["crc32"]
         if "resources" in header:
             keys.resources = {name: int(count) for name, count in dict(header["resources"]).items()}
+        if "of_pods" in header:
+            keys.of_pods = {name: list(map(int, positions)) for name, positions in dict(header["of_pods"]).items()}
         keys.folders = from_json(tuple[Folder, ...], header.get("folders", []))
         keys.unmanaged = list(map(int, header.get("unmanaged", ())))
     if not all(0 <= folder.start < lengths["keys"] for folder in keys.folders):

@@ -11,7 +11,7 @@ from datetime import datetime
 from itertools import pairwise
 from typing import NamedTuple
 
-from backstay.history.fingerprint import Fingerprint, KeyKind
+from backstay.history.fingerprint import Fingerprint, KeyKind, KeyTable
 from backstay.history.relation import missing_keys
 
 _NAMED_RESOURCES = 3
@@ -41,8 +41,10 @@ def has_lost_keys(
     """
     if (counts := _comparable_counts(state, earlier)) is None or not has_fallen(*counts, max_key_loss):
         return False
-    steps = (count.keys for count in sorted(between if earlier.counted_keys is not None else ()))
-    return any(has_fallen(before, after, max_key_loss) for before, after in pairwise((counts[0], *steps, counts[1])))
+    if earlier.counted_keys is None or state.counted_keys is None or not (later := sorted(between)):
+        return True
+    steps = (earlier.counted_keys, *(count.keys for count in later), state.counted_keys)
+    return any(has_fallen(before, after, max_key_loss) for before, after in pairwise(steps))
 
 
 def has_keys_back(state: Fingerprint, earlier: Fingerprint, max_key_loss: float) -> bool:
@@ -54,7 +56,7 @@ def has_keys_back(state: Fingerprint, earlier: Fingerprint, max_key_loss: float)
         return False
     assert earlier.keys is not None
     of_users = earlier.keys.count(KeyKind.USER)
-    counted = of_users if earlier.counted_keys is None else earlier.counted_keys
+    counted = of_users if earlier.counted_keys is None else sum(earlier.keys.resources_without_pods().values())
     return max_key_loss >= 1 or missing - (of_users - counted) <= max_key_loss * counted
 
 
@@ -62,7 +64,7 @@ def describe_fall(state: Fingerprint, earlier: Fingerprint) -> str:
     """What has shrunk, such as `users' keys fell from 300 to 20 (configmaps from 280 to 0)`."""
     counts = _comparable_counts(state, earlier)
     assert counts is not None and state.keys is not None
-    before, now = (earlier.keys and earlier.keys.resources) or {}, state.keys.resources or {}
+    before, now = _comparable_resources(earlier.keys or KeyTable(), state.keys)
     fallen = [name for name in before if name and now.get(name, 0) < before[name]]
     fallen.sort(key=lambda name: now.get(name, 0) - before[name])
     largest = ", ".join(f"{name} from {before[name]} to {now.get(name, 0)}" for name in fallen[:_NAMED_RESOURCES])
@@ -93,4 +95,20 @@ def _comparable_counts(state: Fingerprint, earlier: Fingerprint) -> tuple[int, i
         return None if earlier.key_count is None else (earlier.key_count, len(state.keys.hashes))
     if earlier.counted_keys is None or state.counted_keys is None:  # up to 0.5.0, workloads were counted too
         return earlier.keys.count(KeyKind.USER), state.keys.count(KeyKind.USER)
-    return earlier.counted_keys, state.counted_keys
+    before, now = _comparable_resources(earlier.keys, state.keys)
+    return sum(before.values()), sum(now.values())
+
+
+def _comparable_resources(*tables: KeyTable) -> list[dict[str, int]]:
+    """The counts of each table by resource, without what goes with a Pod.
+
+    A table of 0.8.0 or earlier does not tell that. Then all count such objects, except those of a custom resource that is known to
+    have no others.
+    """
+    counts = [table.resources_without_pods() for table in tables]
+    if all(table.of_pods is not None for table in tables):
+        return counts
+    only_of_pods = {name for own in counts for name, count in own.items() if "/" in name and not count}
+    return [
+        {name: count for name, count in (table.resources or {}).items() if name not in only_of_pods} for table in tables
+    ]

@@ -5,7 +5,8 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 
-from backstay.history.fingerprint import Fingerprint, KeyKind, is_counted, seek_counted
+from backstay.formats.kubernetes_storage import is_of_pod
+from backstay.history.fingerprint import Fingerprint, KeyKind, is_counted, keys_of_pods, seek_counted
 from backstay.sources.repository.source import RepositorySource
 from backstay.sources.selection import Selection
 from backstay.sources.source import Source
@@ -49,16 +50,19 @@ def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) 
 def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
     """How many keys may be deleted. A few that came and went while the store was young are not a mass deletion."""
     assert state.keys is not None
-    return max_key_loss * (state.keys.count(KeyKind.USER) if state.counted_keys is None else state.counted_keys)
+    if state.counted_keys is None:
+        return max_key_loss * state.keys.count(KeyKind.USER)
+    return max_key_loss * sum(state.keys.resources_without_pods().values())
 
 
 def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, int]]:
     """The revisions at which each counted key that no longer exists was last created, and deleted."""
     counted = Selection(seek=seek_counted)
+    of_pods = keys_of_pods(source, start)
     existing: dict[bytes, int] = {
         entry.key: entry.create_revision
         for entry in source.keys(counted, start, sizes=False)
-        if is_counted(entry.key, entry.lease)
+        if is_counted(entry.key, entry.lease) and entry.key not in of_pods
     }
     deleted: dict[bytes, tuple[int, int]] = {}
     for revision, item in source.records(counted, Revision(start + 1)):
@@ -66,6 +70,6 @@ def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, i
         deleted.pop(item.key, None)
         if revision.tombstone and created is not None:
             deleted[item.key] = (created, revision.main)
-        elif not revision.tombstone and is_counted(item.key, item.lease):
+        elif not revision.tombstone and is_counted(item.key, item.lease) and not is_of_pod(item.value):
             existing[item.key] = item.create_revision
     return list(deleted.values())

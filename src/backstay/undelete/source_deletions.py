@@ -17,7 +17,7 @@ from backstay.backups.deletions.inventory import DEFINITIONS, LONG_AGO, NAMESPAC
 from backstay.backups.deletions.log import Deletion
 from backstay.backups.deletions.summary import DeletionSummary, list_deletions
 from backstay.config.model import Cluster
-from backstay.history.fingerprint import KeyTable, key_hash
+from backstay.history.fingerprint import KeyTable, key_hash, keys_of_pods
 from backstay.kube.cluster_uid import is_same_etcd
 from backstay.kube.objects import Objects
 from backstay.policy.retention.policy import EXTRA_KEPT
@@ -114,7 +114,7 @@ def _namespaces_and_definitions(source: Source) -> dict[str, int]:
 def _with_contents(deletions: Sequence[Deletion], backup: Source, live: Source) -> Iterator[Deletion]:
     if not deletions:
         return
-    table = KeyTable.of(backup.keys(Selection(), sizes=False), lambda _: True)
+    table = KeyTable.of(backup.keys(Selection(), sizes=False), lambda _: True, keys_of_pods(backup))
     found = contents_in(table, deletions)
     for deletion in deletions:
         contents = found[deletion.key]

@@ -183,7 +183,8 @@ def test_the_golden_files_are_written_and_read(take: Take, tmp_path: Path) -> No
     backup = golden_backup(take)
     LastBackups(tmp_path, "shop", "near", LocalDisk()).add(backup, None)
     ((read,),) = all_last_backups(tmp_path)
-    assert read.path.read_bytes() == (GOLDEN / "fingerprint-with-folders").read_bytes()
+    assert read.path.read_bytes() == (GOLDEN / "fingerprint-with-pods").read_bytes()
+    read.path.write_bytes((GOLDEN / "fingerprint-with-folders").read_bytes())
     assert read.fingerprint().keys.folders == backup.state.keys.folders
     read.path.write_bytes((GOLDEN / "fingerprint-with-counts").read_bytes())
     assert read.fingerprint().counted_keys == 4

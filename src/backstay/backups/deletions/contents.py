@@ -8,8 +8,10 @@ from backstay.backups.deletions.log import Contents, Deletion
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import KeyValue
 from backstay.etcd.messages.transactions import prefix_end
-from backstay.formats.kubernetes_storage import has_controller
+from backstay.formats.kubernetes_storage import has_controller, is_of_pod
 from backstay.history.fingerprint import KeyTable, is_workload, key_hash, resource_of
+
+_PAGE_VALUES = 50
 
 
 def contents_in_etcd(client: Client, deletion: Deletion, revision: int) -> Contents:
@@ -17,13 +19,14 @@ def contents_in_etcd(client: Client, deletion: Deletion, revision: int) -> Conte
     resources = _resources(client, deletion, revision) if deletion.is_namespace else [_defined_resource(deletion)]
     directories = {_directory(deletion, resource) for resource in resources if resource != "events"}
     stored = _list(client, directories, revision)
+    of_pods = set(_keys_of_pods(client, directories, revision))
 
     def is_managed(key: bytes) -> bool:
         workload = client.kv.get(key, revision=revision)
         return workload is not None and has_controller(workload.value)
 
     entries = ((one.key, one.create_revision, one.mod_revision, one.version, one.lease, None) for one in stored)
-    return contents_in(KeyTable.of(entries, is_managed), [deletion])[deletion.key]
+    return contents_in(KeyTable.of(entries, is_managed, of_pods), [deletion])[deletion.key]
 
 
 def contents_in(table: KeyTable, deletions: Collection[Deletion]) -> dict[str, Contents]:
@@ -66,6 +69,14 @@ def _list(client: Client, directories: Iterable[str], revision: int) -> Iterator
     for directory in sorted(directories):
         for page in client.kv.range_pages(directory.encode(), revision=revision, keys_only=True):
             yield from page.items
+
+
+def _keys_of_pods(client: Client, directories: Iterable[str], revision: int) -> Iterator[bytes]:
+    """The keys of the objects that go with a Pod. Only their values tell that."""
+    for directory in map(str.encode, directories):
+        if not is_workload(resource_of(directory).decode()):
+            for page in client.kv.range_pages(directory, revision=revision, page_keys=_PAGE_VALUES):
+                yield from (one.key for one in page.items if is_of_pod(one.value))
 
 
 def _defined_resource(deletion: Deletion) -> str:
