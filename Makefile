@@ -61,8 +61,8 @@ peers: environment ## real etcd releases for the tests, into a cache outside the
 etcd-suite: peers ## etcd's own end-to-end tests with the real etcd and with backstay serve, into docs/compatibility-tests.md
 	@$(RUN) -m tools.etcd_suite --write
 
-peers-kubernetes: environment ## three releases of Kubernetes' API server, controllers and kubectl from conda-forge, into the same cache
-	@$(RUN) -m tools.peers.install kubernetes-1.22 kubernetes-1.30 kubernetes-1.34
+peers-kubernetes: environment ## three releases of Kubernetes' API server, controllers and kubectl from conda-forge, and a provisioner, into the same cache
+	@$(RUN) -m tools.peers.install kubernetes-1.22 kubernetes-1.30 kubernetes-1.34 provisioner
 
 test-kubernetes: peers-kubernetes ## restore and recover under real API servers; Kubernetes on backstay serve
 	@$(SUITE)

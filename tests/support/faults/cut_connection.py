@@ -51,7 +51,7 @@ class CutConnection:
                     self.end_headers()
                     self.wfile.write(text)
 
-            do_POST = do_PUT = do_PATCH = do_GET
+            do_POST = do_PUT = do_PATCH = do_DELETE = do_GET
 
             def log_message(self, format: str, *arguments: Any) -> None:
                 pass
@@ -72,7 +72,7 @@ class CutConnection:
         return self._process.returncode
 
     def _may_pass(self, method: str, path: str) -> bool:
-        if method in _READS or "selfsubjectaccessreviews" in path:
+        if method in _READS or "selfsubjectaccessreviews" in path or "dryRun=All" in path:
             return True
         with self._lock:
             self._left -= 1
