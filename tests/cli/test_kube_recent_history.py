@@ -326,7 +326,11 @@ def test_a_restore_does_not_wait_for_storage_that_is_in_use(kind: str, victim: J
     ending = {"deletionTimestamp": "2020-01-01T00:00:00Z", "finalizers": [f"kubernetes.io/{kind}-protection"]}
     put_all(day.etcd, VOLUME, CLAIM, pod, {**victim, "metadata": victim["metadata"] | ending})
     day.run(f"kube restore near {kind}/{victim['metadata']['name']} --wait 1h -y", 3)
-    assert "Retain" in day.said and not day.server.writes
+    assert "--replace persistentvolume" in day.said
+    assert not any(method == "DELETE" for method, _ in day.server.writes)
+    assert day.server.find(kind, victim["metadata"]["name"], victim["metadata"].get("namespace", ""))["metadata"][
+        "finalizers"
+    ]
 
 
 def follow_advice(day: Day, report: Any) -> None:

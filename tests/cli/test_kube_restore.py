@@ -120,10 +120,10 @@ def test_a_field_that_no_update_can_change_needs_a_deletion(
     assert restore(server, source, "-n", "shop", "-y", "--overwrite", "svc/db") == 3
     assert restore(server, source, "-n", "shop", "--dry-run", "--overwrite", "svc/db") == 3
     said = " ".join(capsys.readouterr().err.split())
-    assert "keep services/db in the namespace shop" in said and "you lose its present addresses" in said
+    assert "--replace services/db`" in said and "it loses its present addresses" in said
 
 
-def test_the_data_of_a_claim_is_named_before_anybody_deletes_it(
+def test_a_claim_is_not_offered_for_replacement_unless_it_gets_its_old_volume(
     server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     source = backup(tmp_path, ROOT, SHOP, made("PersistentVolumeClaim", "db", spec={"storageClassName": "slow"}))
@@ -134,7 +134,7 @@ def test_the_data_of_a_claim_is_named_before_anybody_deletes_it(
     server.store.create({**again, "spec": {"storageClassName": "fast"}}, "shop")
     assert restore(server, source, "-n", "shop", "-y", "--overwrite", "pvc/db") == 3
     said = " ".join(capsys.readouterr().err.split())
-    assert "you lose the data on its volume" in said and "kubectl" not in said
+    assert "only to get its old volume back" in said and "--replace" not in said
 
 
 def test_only_a_namespace_that_gets_objects_is_waited_for(
@@ -475,7 +475,7 @@ def test_an_object_that_is_being_deleted_is_a_loss_with_its_finalizers(
     assert words in capsys.readouterr().out
     assert restore(server, source, "-y") == 75
     said = capsys.readouterr()
-    assert words in said.out and "wait until the deletion ends" in said.err
+    assert words in said.out and "--replace configmaps/shop/apps`" in said.err
 
 
 RBAC = "rbac.authorization.k8s.io/v1"

@@ -210,7 +210,7 @@ class Case:
         conflicts = [entry for entry in plan["objects"] if entry["action"] == "conflict"]
         if not conflicts:
             return
-        reminder = re.search(r"repeat the command with `(--at \S+)`", said.err)
+        reminder = re.search(r"(?:repeat the command|in the way) with `[^`]*(--at [^\s`]+)", said.err)
         assert reminder or "--at" in words, said.err
         for entry in conflicts:
             if entry["fixedFields"]:

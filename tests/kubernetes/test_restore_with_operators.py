@@ -373,12 +373,16 @@ def test_a_field_that_no_update_can_change_is_a_conflict_in_the_dry_run_too(reso
     cluster.create(with_fixed_field(resource, "new"))
     words = [f"{resource}/fixed", "-n", SHOP]
     advised = site.restore(*words)
-    assert advised.status == 3 and "you lose" in advised.said and "add --overwrite" not in advised.said, advised.said
+    assert advised.status == 3 and "add --overwrite" not in advised.said, advised.said
+    is_offered = f"--replace {resource}/fixed" in advised.said
+    assert is_offered == (resource != "persistentvolumeclaims"), advised.said
     plan, result = (site.restore(*words, "--overwrite", resource, *more) for more in (["--dry-run"], []))
     assert (plan.status, result.status) == (3, 3) and plan.objects[name]["fixedFields"], result.said
     assert plan.having("action", *WRITES) == result.having("outcome", "restored") | plan.having("action", "overwrite")
     is_sent = cluster.api.read(cluster.path(name))["metadata"]["labels"]["value"] == "old"
     assert is_sent == (plan.objects[name]["action"] == "overwrite") == (resource == "persistentvolumeclaims")
-    site.delete(name)
-    assert site.restore(*words).status == 0
+    if not is_offered:
+        site.delete(name)
+    replaced = site.restore(*words, "--replace", f"{resource}/fixed")
+    assert replaced.status == 0, replaced.said
     site.delete(name)

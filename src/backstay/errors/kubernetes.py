@@ -156,10 +156,7 @@ class NamespaceEnding(BackstayError):
         side=Side.CLUSTER,
         meaning="The namespace is still being deleted, and the API server refuses new objects in the namespace until the "
         "deletion ends.",
-        next_step="wait until the deletion ends, then run the same command again. The deletion can destroy data outside of "
-        "etcd. To keep the data of a PersistentVolume, set the volume's reclaim policy to Retain now. Finalizers can "
-        "destroy data too: for example, Argo CD's finalizer on an Application makes Argo CD delete what that "
-        "Application has deployed. To prevent this, remove the finalizer now",
+        next_step="run the command again: its plan names the finalizers that hold the namespace, and --replace removes them",
         retryable=True,
     )
 

@@ -11,6 +11,19 @@ from backstay.kube.compare.sets import Change, ObjectChange
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
+OWN_FINALIZERS = frozenset(
+    (
+        "orphan", "foregroundDeletion", "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection",
+        "kubernetes.io/vac-protection", "batch.kubernetes.io/job-tracking", "service.kubernetes.io/load-balancer-cleanup",
+        "scheduling.k8s.io/podgroup-protection", "networking.k8s.io/service-cidr-finalizer",
+        "resource.kubernetes.io/delete-protection", "customresourcecleanup.apiextensions.k8s.io", "kubernetes",
+        "external-provisioner.volume.kubernetes.io/finalizer", "kubernetes.io/pv-controller",
+        "snapshot.storage.kubernetes.io/volumesnapshot-as-source-protection",
+        "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection",
+        "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection",
+    )
+)  # fmt: skip
+"""Finalizers that Kubernetes' own controllers add to every new object that needs them."""
 _CONSEQUENCES = {
     "kubernetes": "Kubernetes deletes every object in the namespace",
     "foregroundDeletion": "Kubernetes deletes the objects that it owns",
@@ -71,6 +84,25 @@ def pending_deletion(json: JsonObject | None) -> PendingDeletion | None:
     lists = (mapping(json, part).get("finalizers") for part in parts)
     names = tuple(str(name) for found in lists if isinstance(found, list) for name in found)
     return PendingDeletion(text(json, "metadata", "deletionTimestamp"), names)
+
+
+def finalizers_of(json: JsonObject | None) -> tuple[str, ...]:
+    """The finalizers in the metadata of an object that an API server has returned."""
+    return tuple(mapping(json, "metadata").get("finalizers") or ())
+
+
+def foreign_finalizers(json: JsonObject | None) -> tuple[str, ...]:
+    """The finalizers that only a program other than Kubernetes removes."""
+    return tuple(name for name in finalizers_of(json) if name not in OWN_FINALIZERS)
+
+
+def without_deletion(json: JsonObject) -> JsonObject:
+    """The object as it was before its deletion began."""
+    marks = ("deletionTimestamp", "deletionGracePeriodSeconds")
+    metadata = {name: value for name, value in mapping(json, "metadata").items() if name not in marks}
+    if "finalizers" in metadata:
+        metadata["finalizers"] = [name for name in finalizers_of(json) if name not in ("orphan", "foregroundDeletion")]
+    return {**json, "metadata": metadata}
 
 
 def unfinished_deletion(change: ObjectChange) -> PendingDeletion | None:

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
-from pathlib import Path
 
 from backstay import errors
 from backstay.durable.room import using_reserve
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import current_shell
-from backstay.errors.suggest import OWN, fragment, options, suggest
+from backstay.errors.suggest import fragment
 from backstay.kube.api_server import ApiServer, Served, read_access
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from backstay.kube.api_server.watchdog import WatchedApiServer
+from backstay.kube.export.references import CONTAINERS, Reference
 from backstay.kube.objects import Objects
 from backstay.kube.patches.patch_file import Patch, read_patches
 from backstay.kube.resource_arguments import chosen, excluded_by, refuse_excluded, replaced, warn_if_absent
@@ -32,6 +32,10 @@ from backstay.undelete.caller import Caller
 from backstay.undelete.request import RestoreRequest
 from backstay.undelete.state_finder import ChosenState, StateFinder
 from backstay.undelete.state_read import StateRead
+from backstay.undelete.undo import EarlierUndo, earlier_undos, undo_command
+
+_WAIT = "5m"
+_WAIT_FOR_FINALIZERS = "30s"
 
 
 @contextmanager
@@ -76,6 +80,9 @@ class RestoreJob:
         self.copy: NamespaceCopy | None = None
         self.undo_command = ""
         """Puts back what `carry_out` has replaced or deleted."""
+        self.earlier_undos: list[EarlierUndo] = []
+        self._replaceable: frozenset[Reference] = frozenset()
+        self._has_written = False
 
     def plan(self) -> Plan | None:
         """The plan; None, after a warning, if the state has nothing that the user has asked for.
@@ -95,7 +102,7 @@ class RestoreJob:
             with self._reporter.waiting("waiting until deleted namespaces are gone"):
                 self._restore.wait_for_namespaces()
         with self._reporter.waiting("comparing with the cluster"):
-            plan = self._restore.plan()
+            plan = self._restore.plan(asks=self._caller.choose is not None and not self._caller.dry_run)
         if not plan.steps and not plan.added and self._warn_of_empty_selection(wanted):
             return None
         if wanted.keys and any(step.identity.kind == "PersistentVolumeClaim" for step in plan.of(Action.KEEP)):
@@ -112,6 +119,7 @@ class RestoreJob:
     def carry_out(self, plan: Plan) -> None:
         """Save what `plan` replaces, write it, and record in it what has happened and what else is missing."""
         self._prepare(plan)
+        self._has_written = plan.changes_cluster
         try:
             with self._reporter.waiting(f"restoring {len(plan.attempted)} objects"):
                 self._restore.run(plan)
@@ -126,13 +134,14 @@ class RestoreJob:
         with self._reporter.waiting("looking for other missing objects"):
             self._restore.find_other_losses(plan, accident, fragment("{}{}", restore, self._request.target_options))
 
-    def finish(self, plan: Plan, *, has_written: bool) -> None:
+    def finish(self, plan: Plan) -> None:
         """Back the result up. Raises an error unless the selection is as in the chosen state."""
-        if has_written and not self._request.into_other_cluster:
+        if self._has_written and not self._request.into_other_cluster:
             self._finder.back_up_result(self._living.present)
-        self._restore.require_success(plan)
+        check = self._restore.result_check()
+        check.require_success(plan)
         self._reminder.close()  # the next advice names another state
-        self._restore.require_no_doubt(plan)
+        check.require_no_doubt(plan)
 
     @property
     def _objects(self) -> Objects:
@@ -151,6 +160,10 @@ class RestoreJob:
         namespace = request.to_namespace or request.namespace
         named = chosen(request.words, objects, namespace, self._living.has if request.prune else None)
         single, whole_types = replaced(request.overwrite, objects, namespace)
+        replaceable = {key: objects.layout.identify(key) for key in replaced(request.replace, objects, namespace)[0]}
+        self._replaceable = frozenset(map(Reference.to, filter(None, replaceable.values())))
+        # An update is enough for most objects. A namespace or a definition stands for the finalizers in it.
+        single |= {key for key, identity in replaceable.items() if identity and identity.kind not in CONTAINERS}
         refuse_excluded(self._excluded, objects, named.resources, named.keys | single)
         types = () if named.keys or "all" in request.words else named.resources
         wanted = Wanted(
@@ -160,6 +173,7 @@ class RestoreJob:
             labels=request.labels,
             missing_in=self._later,
             overwritten=single,
+            replaceable=self._replaceable,
             excluded=self._excluded,
             patches=self._patches,
             copied_from=self.copy.original if self.copy else "",
@@ -176,7 +190,9 @@ class RestoreJob:
             self._objects,
             wanted,
             overwrite=overwritten,
-            wait_seconds=duration_seconds(request.wait),
+            wait_seconds=duration_seconds(request.wait or _WAIT),
+            finalizer_seconds=duration_seconds(request.wait or _WAIT_FOR_FINALIZERS),
+            selection=request.selection,
             is_other_cluster=request.into_other_cluster,
             prunes=request.prune,
             earlier=self.choice.found.earlier if self.choice.found else None,
@@ -199,18 +215,13 @@ class RestoreJob:
         directory = StateDirectory(self.choice.kube.sources.access.state_directory).kube_restore
         undo_file = directory / f"{self._caller.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
         remove_old_restore_files(directory)
+        cluster = self._request.cluster_options()
+        self.earlier_undos = list(earlier_undos(plan, self._replaceable, self._living, directory, cluster))
         with using_reserve():
             self._restore.prepare(plan, undo_file)
         if plan.replaced:
-            self.undo_command = self._undo_command(plan, undo_file)
+            self.undo_command = undo_command(plan, undo_file, cluster)
             self._reporter.note(
                 f"the objects that are replaced or deleted are saved for {UNDO_KEPT_FOR.days} days, without encryption; "
                 f"`{self.undo_command}` puts them back"
             )
-
-    def _undo_command(self, plan: Plan, file: Path) -> str:
-        types = sorted({identity.group_resource for identity, _ in plan.replaced})
-        namespaces = {identity.namespace for identity, _ in plan.replaced}
-        place = options("-n", namespaces - {""} if len(namespaces) == 1 else [])
-        cluster = self._request.cluster_options()
-        return suggest(OWN, "backstay kube restore {} --overwrite {}{}{}", file, ",".join(types), place, cluster)

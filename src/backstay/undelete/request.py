@@ -8,10 +8,10 @@ from functools import cached_property
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors.suggest import NO_COMMAND, Command, fragment, options
+from backstay.errors.suggest import NO_COMMAND, Command, arguments, fragment, options
 from backstay.kube.history.losses import Scope
 from backstay.kube.printers.label_selectors import LabelSelector, read_label_selector
-from backstay.kube.resource_arguments import requests_of
+from backstay.kube.resource_arguments import parts_of, requests_of
 from backstay.resolve.kube_settings import KubeSettings
 
 _NAMESPACE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -29,17 +29,25 @@ class RestoreRequest:
     exclude: tuple[str, ...]
     patch_files: tuple[Path, ...]
     overwrite: tuple[str, ...]
+    replace: tuple[str, ...]
     prune: bool
     to_namespace: str | None
     kubeconfig: Path | None
     context: str
-    wait: str
+    wait: str | None
     into_other_cluster: bool
     with_volumes: bool
     kube: KubeSettings
 
     def __post_init__(self) -> None:
         _ = self.labels
+        for word in (part for argument in self.replace for part in parts_of(argument) or [argument]):
+            if not word.partition("/")[2]:
+                raise errors.USAGE.error(
+                    f"{word!r} does not have the form TYPE/NAME",
+                    where="--replace",
+                    next_step="name each object that may be deleted; --dry-run without --replace prints the command",
+                )
         is_copy = self.to_namespace is not None
         if self.prune and (self.into_other_cluster or is_copy or self.missing_in is not None):
             raise errors.USAGE.error(
@@ -83,6 +91,23 @@ class RestoreRequest:
             overwritten=requests_of(self.overwrite),
             prunes=self.prune,
             excluded=requests_of(self.exclude),
+        )
+
+    @property
+    def selection(self) -> Command:
+        """The words with which another restore selects, changes and replaces the same objects."""
+        return fragment(
+            "{}{}{}{}{}{}{}{}{}{}",
+            fragment(" {}", arguments(self.words)) if self.words else NO_COMMAND,
+            _option("-n", self.namespace),
+            _option("--to-namespace", self.to_namespace),
+            _option("--selector", self.selector),
+            _option("--missing-in", self.missing_in),
+            options("--exclude", self.exclude),
+            options("--patch", self.patch_files),
+            options("--overwrite", self.overwrite),
+            options("--replace", self.replace),
+            Command(" --prune" * self.prune),
         )
 
     def cluster_options(self, context_option: str = "--context") -> Command:

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.errors.suggest import Command, advice, fragment, options
+from backstay.errors.suggest import Command, Sentence, advice, fragment, options
 from backstay.resolve.folders import needs_choice
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.point_in_time import file_of_opened, name_of_opened
@@ -68,6 +68,14 @@ class StateRead:
         try:
             yield
         except errors.BackstayError as problem:
-            if self.reminder:
+            if self.reminder and not _is_whole_command(problem.next_step):
                 problem.next_step = advice("{}\n{}", problem.next_step, self.reminder)
             raise
+
+
+def _is_whole_command(next_step: str) -> bool:
+    """Whether the only advice is a whole command with --replace, which names the state itself."""
+    pieces = next_step.pieces if isinstance(next_step, Sentence) else ()
+    return "\n" not in next_step and any(
+        isinstance(piece, Command) and "--replace" in piece.option_names for piece in pieces
+    )

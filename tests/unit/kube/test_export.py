@@ -238,7 +238,7 @@ def test_an_operators_secret_is_exported_because_it_would_be_regenerated() -> No
     assert why("persistentvolumeclaims", json, everything) is None
     assert why("configmaps", json, everything) is Left.OWNED
     pod = {"metadata": {"ownerReferences": [{**owner, "kind": "Pod", "apiVersion": "v1"}]}}
-    assert why("persistentvolumeclaims", pod, everything) is Left.OWNED
+    assert why("persistentvolumeclaims", pod, everything) is Left.OF_POD
 
 
 def test_a_custom_resource_with_a_name_of_kubernetes_is_no_resource_of_kubernetes() -> None:

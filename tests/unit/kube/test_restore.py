@@ -11,12 +11,12 @@ from backstay.kube.export import ExportContext
 from backstay.kube.export.references import Reference, needs, uses
 from backstay.kube.restore.conflicts import judge
 from backstay.kube.restore.executor import carry_out
-from backstay.kube.restore.object_writer import NotYet, Refused
 from backstay.kube.restore.order import rank
 from backstay.kube.restore.request_bodies import managers, missing_parts, replacement
 from backstay.kube.restore.schedule import Schedule
 from backstay.kube.restore.steps import Action, Plan, Step
 from backstay.kube.restore.volumes import Fate, Volumes, freeing
+from backstay.kube.restore.write_failures import NotYet, Refused
 from backstay.kube.values import Identity
 
 Json = dict[str, Any]
@@ -214,8 +214,8 @@ def test_a_claim_gets_its_volume_back_if_the_data_exists() -> None:
         "forgotten": Fate.FOUND_AGAIN, "deleted": Fate.DELETED, "unknown": Fate.UNKNOWN,
     }  # fmt: skip
     assert Volumes(living.get, stored.get, is_other_cluster=True).fate("kept", "shop", "data") is Fate.ELSEWHERE
-    assert freeing(living["free"]) == []
-    assert [each["op"] for each in freeing(living["kept"])] == ["test", "remove"]
+    assert freeing(living["free"], "claimRef") == []
+    assert [each["op"] for each in freeing(living["kept"], "claimRef")] == ["test", "remove"]
 
 
 class Server:

@@ -41,12 +41,12 @@ class Creator(Enum):
     COMPONENT = auto()
     """A component, if it still needs the object: it is an Event, a Lease, or another record of the moment."""
     NOT_NEEDED = auto()
-    """Nobody has to: it has finished, or it was being deleted."""
+    """Nobody has to: it has finished, was being deleted, or has gone with its Pod."""
 
 
 def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: ExportContext) -> Creator:
     """Who creates the object again. `why` is the result of `left_out`."""
-    if why in (Left.OVER, Left.ENDING):
+    if why in (Left.OVER, Left.ENDING, Left.OF_POD):
         return Creator.NOT_NEEDED
     if why is Left.TOKEN:
         is_made = context.release is not None and context.release < _FIRST_WITHOUT_TOKENS

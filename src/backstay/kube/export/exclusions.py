@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from enum import Enum
 
+from backstay.formats.kubernetes_storage import goes_with_pod
 from backstay.kube.conversion.versions import in_served_version
 from backstay.kube.export.object_context import ExportContext
 from backstay.kube.resources import is_of_kubernetes
@@ -52,6 +53,7 @@ class Left(Enum):
     UNKNOWN = "this release of backstay does not know its type"
     MADE = "nodes, controllers or the API server create it again"
     OWNED = "its owner creates it again"
+    OF_POD = "it belongs to a Pod, and the next Pod gets its own"
     ENDING = "it was being deleted"
     OVER = "it has finished, and would run again"
     TOKEN = "it is a token that the API server creates again"
@@ -69,7 +71,7 @@ class Left(Enum):
     @property
     def comes_back(self) -> bool:
         """Whether nobody has to restore the object: it is created again, or it is a Pod or Job that has finished."""
-        return self in (Left.MADE, Left.OWNED, Left.OVER, Left.TOKEN, Left.DATA)
+        return self in (Left.MADE, Left.OWNED, Left.OF_POD, Left.OVER, Left.TOKEN, Left.DATA)
 
 
 def is_record(group: str, resource: str) -> bool:
@@ -88,6 +90,8 @@ def left_out(identity: Identity, json: JsonObject | None, surroundings: ExportCo
         return Left.ENDING
     if is_of_kubernetes(identity.group) and _is_made(identity, json, surroundings):
         return Left.MADE
+    if not surroundings.takes_children and _goes_with_passing_pod(identity, json, surroundings):
+        return Left.OF_POD
     if not surroundings.takes_children and _is_owned(identity, json, surroundings):
         return Left.OWNED
     if surroundings.release is not None:
@@ -124,6 +128,14 @@ def _is_made(identity: Identity, json: JsonObject, context: ExportContext) -> bo
         return text(annotations, "apf.kubernetes.io/autoupdate-spec") not in ("", _OURS)
     is_default = identity.group == "rbac.authorization.k8s.io" and "kubernetes.io/bootstrapping" in labels
     return is_default and text(annotations, "rbac.authorization.kubernetes.io/autoupdate") != _OURS
+
+
+def _goes_with_passing_pod(identity: Identity, json: JsonObject, context: ExportContext) -> bool:
+    """What a Pod owns comes back only if that very Pod is restored."""
+    owners = mappings(json, "metadata", "ownerReferences")
+    return goes_with_pod(owners) and not any(
+        context.restores_pod(identity.namespace, text(pod, "name")) for pod in owners
+    )
 
 
 def _is_owned(identity: Identity, json: JsonObject, context: ExportContext) -> bool:

@@ -25,7 +25,7 @@ from typing import NamedTuple
 from backstay.kube.disks import claim_named_by, is_same_disk
 from backstay.kube.excluded import NOTHING, Excluded
 from backstay.kube.export import ExportContext, Left, Stage, applicable, left_out, sort_key, stage_of
-from backstay.kube.export.facts import look_up, selects_pods, status_is_data
+from backstay.kube.export.facts import look_up, restores_pod, selects_pods, status_is_data
 from backstay.kube.export.references import CONTAINERS, Reference, content_reference, needs, uses
 from backstay.kube.export.warnings import Remark, remark
 from backstay.kube.objects.cluster import Choice, Objects
@@ -227,6 +227,7 @@ class Export:
         return ExportContext(
             exists=self._source.has,
             has_selector=selects_pods(self._objects),
+            restores_pod=restores_pod(self._objects),
             lives_in_target=self._lives_in_target if self._missing_in is not None else lambda *_: False,
             has_volume=functools.lru_cache(maxsize=4096)(functools.partial(self._has_volume, takes_volumes)),
             keeps_addresses=self._keeps_addresses,

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from backstay.kube.export.exclusions import left_out
+from backstay.kube.export.object_context import ExportContext
 from backstay.kube.export.references import Reference
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.safe_access import mapping, mappings, text
@@ -33,5 +35,16 @@ def selects_pods(objects: Objects) -> Callable[[str, str], bool]:
     def answer(namespace: str, name: str) -> bool:
         service = objects.get(objects.find("services"), name, namespace)
         return service is not None and bool(mapping(service.json, "spec", "selector"))
+
+    return answer
+
+
+def restores_pod(objects: Objects) -> Callable[[str, str], bool]:
+    """Returns a function that checks whether the Pod with a given namespace and name runs, and has no controller."""
+    context = ExportContext(exists=lambda *_: True)
+
+    def answer(namespace: str, name: str) -> bool:
+        pod = objects.get(objects.find("pods"), name, namespace)
+        return pod is not None and left_out(pod.identity, pod.json, context) is None
 
     return answer

@@ -27,7 +27,7 @@ from backstay.kube.disks import is_same_disk, loses_data, source_of
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, creator_of, why_not_needed
 from backstay.kube.export.drift import drift, is_authored
-from backstay.kube.export.facts import look_up, selects_pods
+from backstay.kube.export.facts import look_up, restores_pod, selects_pods
 from backstay.kube.export.references import Reference, deleted_with, storage_of
 from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Objects
@@ -38,7 +38,7 @@ from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.sources.stored import StoredSource
 
-_BY_ITSELF = frozenset({Left.MADE, Left.OWNED, Left.TOKEN, Left.OVER, Left.ENDING})
+_BY_ITSELF = frozenset({Left.MADE, Left.OWNED, Left.OF_POD, Left.TOKEN, Left.OVER, Left.ENDING})
 
 
 class Fate(Enum):
@@ -159,7 +159,10 @@ def _judged(
 
 def _export_context(objects: Objects, release: Release, namespace: str | None, *, by_key: bool) -> ExportContext:
     return ExportContext(
-        exists=Names(objects, namespace, by_key=by_key).has, has_selector=selects_pods(objects), release=release
+        exists=Names(objects, namespace, by_key=by_key).has,
+        has_selector=selects_pods(objects),
+        restores_pod=restores_pod(objects),
+        release=release,
     )
 
 

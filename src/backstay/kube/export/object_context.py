@@ -20,6 +20,8 @@ class ExportContext:
     """Whether the source has an object of this group, kind, namespace and name."""
     has_selector: Callable[[str, str], bool] = _nothing
     """Whether the Service of this namespace and name selects its endpoints by labels."""
+    restores_pod: Callable[[str, str], bool] = _nothing
+    """Whether the source has a Pod of this namespace and name that only a restore brings back."""
     lives_in_target: Callable[[str, str, str, str, str], bool] = _nothing
     """Whether the target has the object of this group, kind, namespace, name and uid."""
     has_volume: Callable[[str, str, str], bool] = _nothing

@@ -13,6 +13,7 @@ from backstay.kube.conversion.versions import in_served_version
 from backstay.kube.export.api_upgrades import as_accepted
 from backstay.kube.export.object_context import ExportContext
 from backstay.kube.export.strip_by_kind import LAST_APPLIED, RULES
+from backstay.kube.finalizers import OWN_FINALIZERS
 from backstay.kube.safe_access import group_of, mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
 
@@ -30,19 +31,6 @@ _ANNOTATIONS = frozenset(
         "autoscaling.alpha.kubernetes.io/current-metrics",
     )
 )  # fmt: skip
-_FINALIZERS = frozenset(
-    (
-        "orphan", "foregroundDeletion", "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection",
-        "kubernetes.io/vac-protection", "batch.kubernetes.io/job-tracking", "service.kubernetes.io/load-balancer-cleanup",
-        "scheduling.k8s.io/podgroup-protection", "networking.k8s.io/service-cidr-finalizer",
-        "resource.kubernetes.io/delete-protection", "customresourcecleanup.apiextensions.k8s.io", "kubernetes",
-        "external-provisioner.volume.kubernetes.io/finalizer", "kubernetes.io/pv-controller",
-        "snapshot.storage.kubernetes.io/volumesnapshot-as-source-protection",
-        "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection",
-        "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection",
-    )
-)  # fmt: skip
-"""Finalizers that Kubernetes' own controllers add to every new object that needs them."""
 
 
 def applicable(identity: Identity, json: JsonObject, surroundings: ExportContext) -> JsonObject:
@@ -71,7 +59,9 @@ def _metadata(metadata: JsonObject, context: ExportContext) -> JsonObject:
     _keep(made, "annotations", lambda name: name not in _ANNOTATIONS)
     finalizers = metadata.get("finalizers")
     if isinstance(finalizers, list):
-        kept = [finalizer for finalizer in finalizers if not (isinstance(finalizer, str) and finalizer in _FINALIZERS)]
+        kept = [
+            finalizer for finalizer in finalizers if not (isinstance(finalizer, str) and finalizer in OWN_FINALIZERS)
+        ]
         _set(made, "finalizers", kept)
     if "ownerReferences" in made:
         namespace = text(metadata, "namespace")

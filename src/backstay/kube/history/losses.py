@@ -23,7 +23,7 @@ from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import drift, is_authored
 from backstay.kube.export.exclusions import is_record
-from backstay.kube.export.facts import look_up, selects_pods
+from backstay.kube.export.facts import look_up, restores_pod, selects_pods
 from backstay.kube.export.references import CONTAINERS, Reference, deleted_with, needs, storage_of, uses
 from backstay.kube.finalizers import is_same_and_whole, is_terminating
 from backstay.kube.helm import RECORD_PREFIX, is_uninstalling
@@ -136,7 +136,10 @@ class Losses:
         self._seek_anywhere = None if scope.with_other_keys else objects.seek(None, _may_be_lost)
         self._at = lru_cache(maxsize=1)(objects.at)
         self._context = ExportContext(
-            exists=lambda *_: True, has_selector=selects_pods(objects), release=objects.release
+            exists=lambda *_: True,
+            has_selector=selects_pods(objects),
+            restores_pod=restores_pod(objects),
+            release=objects.release,
         )
 
     def includes(self, obj: KubernetesObject) -> bool:

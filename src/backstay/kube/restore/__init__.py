@@ -8,12 +8,14 @@
     update_review  what an overwrite would change, and what no update can change
     claims         which data each claim will have
     remedies       the way to get each object that is left out; `dependencies` finds what the restored ones will lack
+    obstacles      what is in the way; the plan is then made again, as if the allowed ones were gone
     undo_file      saves what is overwritten or deleted
+    removal        removes an obstacle; `pending_deletions` does so before the writes, and `volume_writes` keeps the data
     executor       creates the missing objects in rounds, eight at a time; `object_writer` writes one object
         schedule, blocked_steps: which object comes before which, and which ones fail with another
     verification   looks whether every object is there and works, also those that were left to controllers
         successors, links, health: the modules that `verification` uses
-    restore        runs all these, and decides the exit status; `namespace_copy` makes its source for a copy
+    restore        runs all these, and `result_check` decides the exit status; `namespace_copy` makes its source for a copy
         backends: advice about a webhook or an aggregated API that does not answer
 
 No journal is kept. The server records the field manager of an object: `backstay-unfinished` until the object has its status, its

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.kube.api_server import ApiServer
-from backstay.kube.restore.steps import Action, Plan
+from backstay.kube.restore.steps import Action, ObstacleKind, Plan
 
 _REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 _VERBS = {Action.CREATE: ("create", "patch"), Action.FINISH: ("patch",), Action.OVERWRITE: ("update", "patch")}
@@ -58,6 +58,13 @@ def _missing(api: ApiServer, everywhere: Right, rights: list[Right]) -> list[Rig
 def _needed(plan: Plan) -> Iterator[Right]:
     for identity in (addition.identity for addition in plan.pruned if not addition.is_dependent):
         yield Right("delete", identity.group, identity.resource, identity.namespace)
+    for obstacle in plan.removed:
+        identity = obstacle.identity
+        yield from (Right(verb, identity.group, identity.resource, identity.namespace) for verb in ("delete", "patch"))
+        if obstacle.kind is ObstacleKind.NEW_CLAIM:
+            yield from (Right(verb, "", "pods", identity.namespace) for verb in ("list", "delete"))
+    if plan.retained or any(obstacle.identity.kind == "PersistentVolumeClaim" for obstacle in plan.removed):
+        yield Right("patch", "", "persistentvolumes", "")
     for step in plan.writing:
         identity = step.identity
         for verb in _VERBS[step.action]:

@@ -9,18 +9,19 @@ from backstay import errors
 from backstay.errors.findings import Severity
 from backstay.kube.api_server import ApiServer, Endpoint, Served
 from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.disks import claim_named_by
 from backstay.kube.export import ExportContext
 from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import is_authored
 from backstay.kube.export.exclusions import is_record, left_out
 from backstay.kube.export.facts import look_up
 from backstay.kube.export.references import CONTAINERS, FIRST_NAMESPACE, Reference, needs, uses
-from backstay.kube.finalizers import pending_deletion
+from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.cascade import Cascade
 from backstay.kube.restore.conflicts import CHANGED_SINCE_PLAN, has_changed
-from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.live_objects import Living, identity_of
 from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.steps import Addition, Plan
 from backstay.kube.safe_access import mapping, mappings, text
@@ -124,12 +125,12 @@ class Additions:
             for kind, endpoint in types:
                 try:
                     for obj in living.in_namespace(endpoint, kind) if is_wanted(kind, endpoint) else ():
-                        identity = _identity(kind, endpoint, obj)
+                        identity = identity_of(kind, endpoint, obj)
                         yield Addition(
                             identity=identity, living=obj, path=endpoint.path(identity.namespace, identity.name)
                         )
                 except (errors.ApiForbidden, TypeUnavailable):
-                    unlisted.append(_identity(kind, endpoint, {}).group_resource)
+                    unlisted.append(identity_of(kind, endpoint, {}).group_resource)
 
     def _groups(self) -> Sequence[str]:
         resources = self._wanted.resources
@@ -146,11 +147,22 @@ class Additions:
             return False
         if _name(obj.identity) in self._named:
             return True
+        if self._is_displaced(obj) or self._goes_with_namespace(obj):
+            return False
         if obj.identity.group_resource == CONTENTS and (
             (CONTENTS, "", obj.identity.name.removesuffix(RESTORED_SUFFIX)) in self._stored
         ):
             return False  # an earlier restore has made it for a snapshot of the source
         return not controller_of(obj.living) and self._creator(obj) is Creator.NOBODY
+
+    def _is_displaced(self, obj: Addition) -> bool:
+        """Whether it is a volume that --replace takes from its claim, and keeps on purpose."""
+        claim = claim_named_by(obj.living) if obj.identity.kind == "PersistentVolume" else None
+        return claim is not None and Reference("", "PersistentVolumeClaim", *claim) in self._wanted.replaceable
+
+    def _goes_with_namespace(self, obj: Addition) -> bool:
+        name = obj.identity.namespace
+        return bool(name) and is_terminating(self._living.referred(Reference("", "Namespace", "", name)))
 
     def _is_older(self, obj: Addition) -> bool:
         """Whether the object was last written before the revision of the source, which a complete source would then have."""
@@ -168,7 +180,8 @@ class Additions:
         return creator
 
     def _has_chosen_type(self, kind: str, endpoint: Endpoint) -> bool:
-        wanted, resource = self._wanted, _identity(kind, endpoint, {}).group_resource
+        wanted = self._wanted
+        resource = identity_of(kind, endpoint, {}).group_resource
         if (resource, "") in wanted.excluded.names:
             return False
         if wanted.keys and not self._names_containers:
@@ -182,7 +195,7 @@ class Additions:
     def _is_backed_up(self, kind: str, endpoint: Endpoint) -> bool:
         if is_record(endpoint.group, endpoint.resource):
             return False
-        resource = _identity(kind, endpoint, {}).group_resource
+        resource = identity_of(kind, endpoint, {}).group_resource
         # An aggregated API may keep its objects outside this etcd. Then no backup has them, however old they are.
         is_known = self._objects.resources.of_kind(endpoint.group, kind) is not None
         return is_known or bool(self._living.referred(Reference("apiextensions.k8s.io", _DEFINITION, "", resource)))
@@ -273,17 +286,6 @@ def _delete(api: ApiServer, addition: Addition) -> str:
 
 def _referred(identity: Identity, obj: JsonObject) -> set[Reference]:
     return {*needs(identity, obj), *uses(identity, obj)}
-
-
-def _identity(kind: str, endpoint: Endpoint, living: JsonObject) -> Identity:
-    return Identity(
-        group=endpoint.group,
-        version=endpoint.api_version.rpartition("/")[2],
-        resource=endpoint.resource,
-        kind=kind,
-        namespace=text(living, "metadata", "namespace"),
-        name=text(living, "metadata", "name"),
-    )
 
 
 def _name(identity: Identity) -> tuple[str, str, str]:

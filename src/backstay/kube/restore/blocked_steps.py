@@ -3,17 +3,54 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Sequence
 
+from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
-from backstay.kube.export.references import Reference, deleted_with
-from backstay.kube.restore.schedule import Schedule
-from backstay.kube.restore.steps import Action, Cause, Plan, Step
+from backstay.kube.export.references import Reference, deleted_with, needs, pod_of, uses
+from backstay.kube.finalizers import foreign_finalizers, is_gone
+from backstay.kube.restore.conflicts import STILL_THERE
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.schedule import Schedule, requirements
+from backstay.kube.restore.selection import is_possible_custom_owner
+from backstay.kube.restore.steps import Action, Cause, Obstacle, Plan, Step
 from backstay.kube.safe_access import mapping
 
 
 def waiting_text(blocker: Step) -> str:
     """The problem of a step that `blocker` holds up."""
     return f"it waits for {blocker.reference}, which is not restored"
+
+
+def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) -> None:
+    """Hold back the objects that cannot do without an excluded one, and warn about those that can."""
+    users: dict[Reference, Step] = {}
+    for step in (step for step in plan.steps if step.may_be_created or (step.is_awaited and step.is_expected)):
+        if lacking := next(filter(stays_missing, requirements(step)), None):
+            step.problem = f"it needs {lacking}, which is missing and excluded"
+            step.cause = Cause.EXCLUSION
+        elif step.may_be_created:
+            identity = step.identity
+            stored = step.stored
+            wanted = (*needs(identity, stored), *uses(identity, stored), *(owner for _, owner in step.owners))
+            users |= dict.fromkeys(filter(stays_missing, wanted), step)
+    plan.warnings += [
+        f"{reference} is missing and excluded, but {step.reference} refers to it" for reference, step in users.items()
+    ]
+
+
+def settle_unreadable(plan: Plan, living: Living) -> None:
+    """Hold back the custom objects that may own a missing object that cannot be decoded: an operator would invent it."""
+    lost = {
+        step.identity.namespace: step.reference
+        for step in plan.steps
+        if step.left is Left.NOT_READ and is_gone(living.referred(step.reference))
+    }
+    for step in (step for step in plan.steps if step.may_be_created and not step.problem):
+        children = (child for child in lost.values() if is_possible_custom_owner(step.reference, child.namespace))
+        if child := next(children, None):
+            step.problem = f"it may own {child}, which cannot be decoded; its operator would make a new one"
+            step.cause = Cause.OTHER_STEP
 
 
 def hold_back_blocked(plan: Plan) -> None:
@@ -28,6 +65,22 @@ def hold_back_blocked(plan: Plan) -> None:
         if step.problem:
             step.action, step.is_expected = Action.LEAVE, False
     fail_dependents(plan)
+
+
+def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
+    """Take the objects that finalizers keep out of the plan, and the workloads.
+
+    One of these may be the missing controller. Its first act would be to delete what the held objects stand for.
+    """
+    reasons = {obstacle.reference: f"held by {', '.join(foreign_finalizers(obstacle.living))}" for obstacle in held}
+    reasons |= {Reference.to(one.container): f"it waits for {one.reference}" for one in held if one.container}
+    for step in plan.attempted:
+        if step.reference in reasons:
+            step.problem, step.cause = f"{STILL_THERE}; {reasons[step.reference]}", Cause.DELETION
+        elif pod_of(step.identity, step.stored) and not step.lacks_only_links:
+            step.problem = f"it waits for {held[0].reference}, because it may run the controller of that finalizer"
+            step.cause = Cause.OTHER_STEP
+    hold_back_blocked(plan)
 
 
 def drop_unused_revisions(plan: Plan) -> None:

@@ -43,8 +43,9 @@ class Claims:
                 self._note(step, old, *self._of_new(step, old))
             elif step.action is Action.KEEP and old and not step.is_patched:
                 self._note(step, old, *self._of_existing(step, old))
-            elif step.action is Action.CONFLICT and old:
-                step.prospect = self._after_deletion(step, old)
+            elif step.action is not Action.KEEP and old not in ("", text(step.living, "spec", "volumeName")):
+                step.prospect = self._volumes.fate(old, step.identity.namespace, step.identity.name)
+                step.remedy = self._way_to_data(step, old)
         gets_old_disk = any(step.volume and step.fate is not Fate.REDIRECTED for step in self._plan.steps)
         self._plan.takes_over_disks = self._volumes.is_other_cluster and (gets_old_disk or bool(self._coming))
         self._plan.warnings += self._volumes_on_nodes()
@@ -59,11 +60,16 @@ class Claims:
             if self._volumes.is_other_cluster and loses_data(self._volumes.stored(old)):
                 claim.unretained = f"persistentvolumes/{old}"
             return
+        claim.remedy = self._way_to_data(claim, old)
+
+    def _way_to_data(self, claim: Step, old: str) -> str:
+        """Where the data of a deleted volume may still be."""
         of_volume = self._volumes.fate(old, claim.identity.namespace, claim.identity.name)
         if of_volume is Fate.DELETED:
-            claim.remedy = f"{claim.identity.name}: {where_data_may_lie(self._volumes.stored(old))}"
-        elif of_volume is Fate.DELETING:
-            claim.remedy = _RESCUE.format(text(self._volumes.with_disk_of(old), "metadata", "name"))
+            return f"{claim.identity.name}: {where_data_may_lie(self._volumes.stored(old))}"
+        if of_volume is Fate.DELETING:
+            return _RESCUE.format(text(self._volumes.with_disk_of(old), "metadata", "name"))
+        return ""
 
     def _of_new(self, claim: Step, old: str) -> tuple[Fate, str]:
         place = claim.identity.namespace, claim.identity.name
@@ -86,12 +92,6 @@ class Claims:
             return None, ""
         is_missing = self._volumes.living(present) is None and self._volumes.listed is not None
         return Fate.NO_VOLUME if is_missing else Fate.OTHER_VOLUME, ""
-
-    def _after_deletion(self, claim: Step, old: str) -> Fate:
-        fate = self._volumes.fate(old, claim.identity.namespace, claim.identity.name)
-        if fate.data is Data.OLD:
-            return self._volumes.doubt_about(old) or fate
-        return self._without_volume(claim, old, fate)[0]
 
     def _has_disk_of(self, name: str, old: str) -> bool:
         return name not in self._coming or is_same_disk(self._coming[name], self._volumes.stored(old))

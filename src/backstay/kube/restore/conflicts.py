@@ -60,7 +60,8 @@ def judge(
         lacks = tuple(field for field in fields if field.before is not MISSING)
         if not lacks:
             return Verdict(Action.KEEP)
-        if all(change.after is MISSING for change in lacks):
+        may_evict = any(change.path.startswith("spec.taints") for change in lacks)
+        if all(change.after is MISSING for change in lacks) and not may_evict:
             return Verdict(Action.FINISH, "it was created again without these parts", lacks)
     why = "the object has changed since the backup" if is_same else "somebody created another object with this name"
     return Verdict(Action.CONFLICT, "the object exists without the patch" if is_unchanged else why, fields)
@@ -137,8 +138,6 @@ def has_lost_aggregation(stored: JsonObject, living: JsonObject) -> bool:
 
 
 def _is_made_by_others(identity: Identity) -> bool:
-    """Whether the object is a namespace, which users often create again before a restore, or the ServiceAccount `default` in it."""
-    return identity.group_resource == "namespaces" or (identity.group_resource, identity.name) == (
-        "serviceaccounts",
-        "default",
-    )
+    """Whether the object is often created again before a restore: a namespace, its ServiceAccount `default`, or a Node."""
+    is_default_account = (identity.group_resource, identity.name) == ("serviceaccounts", "default")
+    return is_default_account or identity.group_resource in ("namespaces", "nodes")

@@ -11,9 +11,10 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from backstay.kube.restore.blocked_steps import waiting_text
-from backstay.kube.restore.object_writer import NotYet, Refused, WriteFailure, Writer
+from backstay.kube.restore.object_writer import Writer
 from backstay.kube.restore.schedule import Schedule, Task
 from backstay.kube.restore.steps import Cause, Plan
+from backstay.kube.restore.write_failures import NotYet, Refused, WriteFailure
 
 THREADS = 8
 _PAUSE_SECONDS = 1.0

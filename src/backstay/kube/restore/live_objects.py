@@ -8,8 +8,9 @@ server can still tell which objects are missing. What cannot be read at all rais
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
 
 from backstay import errors
 from backstay.kube.api_server import ApiServer, Endpoint, Served
@@ -27,6 +28,19 @@ _MOST_FAILED_READS = 5
 """After so many failures for one type, its other objects are not requested: each failure may take the timeout of a webhook."""
 
 
+@dataclass(slots=True)
+class Forecast:
+    """How the cluster will differ when the restore writes: `namespaces` are deleted, and `objects` are changed or gone."""
+
+    namespaces: Collection[str] = ()
+    objects: dict[Reference, JsonObject | None] = field(default_factory=dict)
+
+    def of(self, reference: Reference, present: JsonObject | None) -> JsonObject | None:
+        """What becomes of an object. One that is Terminating stays so, because the plan tells what it waits for."""
+        is_doomed = reference.namespace in self.namespaces and not is_terminating(present)
+        return self.objects.get(reference, None if is_doomed else present)
+
+
 class Living:
     """Objects by type and name. What was read is cached until `forget` is called."""
 
@@ -39,9 +53,23 @@ class Living:
         self._single: dict[str, JsonObject | None] = {}
         self._failures: dict[_Type, TypeUnavailable] = {}
         self._failed_reads: Counter[_Type] = Counter()
+        self._forecast = Forecast()
+
+    @contextmanager
+    def assuming(self, forecast: Forecast) -> Iterator[None]:
+        """In this block, objects are as `forecast` says."""
+        self._forecast = forecast
+        try:
+            yield
+        finally:
+            self._forecast = Forecast()
 
     def find(self, endpoint: Endpoint, kind: str, namespace: str, name: str) -> JsonObject | None:
         """One object; None if it does not exist."""
+        present = self._find(endpoint, kind, namespace, name)
+        return self._forecast.of(Reference(endpoint.group, kind, namespace, name), present)
+
+    def _find(self, endpoint: Endpoint, kind: str, namespace: str, name: str) -> JsonObject | None:
         if self.namespace is None or (endpoint.namespaced and namespace == self.namespace):
             with suppress(TypeUnavailable):
                 return self._listed(endpoint, kind).get((namespace if endpoint.namespaced else "", name))
@@ -59,8 +87,8 @@ class Living:
     def all(self, endpoint: Endpoint, kind: str) -> Iterable[JsonObject]:
         """All objects of a type, also those of other namespaces."""
         if self.namespace is None:
-            return self._listed(endpoint, kind).values()
-        return self._api.collection(endpoint.path())
+            return self.in_namespace(endpoint, kind)
+        return self._foreseen(endpoint, kind, self._api.collection(endpoint.path()))
 
     def of(self, step: Step) -> JsonObject | None:
         """The object of a step; None if it does not exist."""
@@ -146,7 +174,7 @@ class Living:
 
     def in_namespace(self, endpoint: Endpoint, kind: str) -> list[JsonObject]:
         """All objects of a type. If one namespace is restored, those of other namespaces are left out."""
-        return list(self._listed(endpoint, kind).values())
+        return self._foreseen(endpoint, kind, self._listed(endpoint, kind).values())
 
     def in_all_namespaces(self) -> Living:
         """The same objects, without the limit to one namespace."""
@@ -167,6 +195,10 @@ class Living:
         self._failures.clear()
         self._failed_reads.clear()
 
+    def _foreseen(self, endpoint: Endpoint, kind: str, objects: Iterable[JsonObject]) -> list[JsonObject]:
+        foreseen = (self._forecast.of(Reference.to(identity_of(kind, endpoint, obj)), obj) for obj in objects)
+        return [obj for obj in foreseen if obj is not None]
+
     def _listed(self, endpoint: Endpoint, kind: str) -> dict[_Name, JsonObject]:
         key = endpoint.api_version, kind
         if key in self._failures:
@@ -185,3 +217,15 @@ class Living:
                 for obj in items
             }  # fmt: skip
         return self._lists[key]
+
+
+def identity_of(kind: str, endpoint: Endpoint, living: JsonObject) -> Identity:
+    """The identity of an object that `endpoint` has listed."""
+    return Identity(
+        group=endpoint.group,
+        version=endpoint.api_version.rpartition("/")[2],
+        resource=endpoint.resource,
+        kind=kind,
+        namespace=text(living, "metadata", "namespace"),
+        name=text(living, "metadata", "name"),
+    )

@@ -10,7 +10,6 @@ Each step may be repeated. `NotYet` is raised if a later try may succeed, and `R
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -29,42 +28,21 @@ from backstay.kube.restore.conflicts import (
 )
 from backstay.kube.restore.links import linked_owners, unlink_patch
 from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.removal import Remover
 from backstay.kube.restore.request_bodies import MANAGER, STRICT, managers, missing_parts, replacement, restored_status
 from backstay.kube.restore.service_addresses import without
 from backstay.kube.restore.steps import Action, Cause, Step
+from backstay.kube.restore.volume_writes import reserve_volume
 from backstay.kube.restore.volumes import freeing
+from backstay.kube.restore.write_failures import NotYet, Refused, WriteFailure, failure_of
 from backstay.kube.safe_access import has_condition, text
 from backstay.kube.values import JsonObject
 from backstay.kube.volume_snapshots import SNAPSHOTS, content_name
 
-_TEMPORARY = frozenset({404, 429, 500, 502, 503, 504})
-_TEMPORARY_WORDS = (
-    "being terminated", "being deleted", "exceeded quota", "status unknown for quota", "not yet ready",
-    "error looking up service account", "no API token found",
-)  # fmt: skip
-"""An answer with status 403 or 409 and one of these texts means that a later try may succeed."""
-_DENIED = re.compile(r"admission webhook .* denied the request|ValidatingAdmissionPolicy .* denied request")
-"""A webhook may give its denial any status and any words."""
 _DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 _SERVED_SECONDS = 15.0
 _TRIES = 6
 _PAUSE_SECONDS = 0.1
-
-
-class WriteFailure(Exception):
-    """The object was not written; the text says why."""
-
-    def __init__(self, why: str, cause: Cause | None = None) -> None:
-        super().__init__(why)
-        self.cause = cause
-
-
-class NotYet(WriteFailure):
-    """A later try may succeed."""
-
-
-class Refused(WriteFailure):
-    """The server rejects the object."""
 
 
 class Writer:
@@ -83,6 +61,7 @@ class Writer:
         self._living = living
         self._judge = judge
         self._pause = pause
+        self._remover = Remover(api)
         self._coming: set[Reference] = set()
         self._uids: dict[Reference, str] = {}
 
@@ -132,6 +111,8 @@ class Writer:
             elif step.action is Action.DEFER:
                 self._continue_with_existing(step, endpoint, uids)
             elif step.action is Action.OVERWRITE:
+                if not text(step.living, "spec", "volumeName"):
+                    self._reserve_volume(step)
                 self._replace(step, endpoint, uids)
             else:
                 self._complete(step, endpoint, step.living or {}, uids)
@@ -173,11 +154,12 @@ class Writer:
         return uids
 
     def _create(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
+        if step.obstacle is not None:
+            self._remover.remove(step.obstacle, _volume_of(step))
         if step.held:
             _require_gone(self._read(step, endpoint))
-        if step.identity.group_resource == "persistentvolumeclaims":
-            self._free_volume(text(step.body, "spec", "volumeName"))
-        elif step.identity.group_resource == SNAPSHOTS:
+        self._reserve_volume(step)
+        if step.identity.group_resource == SNAPSHOTS:
             self._free_content(step)
         answer = self._post(step, endpoint, _owned(step, uids))
         if answer.status == 422 and "already allocated" in answer.message:
@@ -209,7 +191,16 @@ class Writer:
         if is_unfinished(found) and not is_deferred:
             self._finish(step, endpoint, found, uids)
             return
+        has_old_volume = bool(_volume_of(step)) and text(found, "spec", "volumeName") in ("", _volume_of(step))
+        if has_old_volume:
+            self._bind_successor(step, found)
         verdict = self._judge(step, found)
+        if step.obstacle is not None and has_old_volume:
+            self._complete_successor(step, endpoint, found, uids)
+            return
+        if step.obstacle is not None and verdict.fields and self._remover.renew(step.obstacle, found):
+            self._create(step, endpoint, uids)
+            return
         step.action, step.why, step.fields, step.living = *verdict, found
         if step.action is Action.FINISH:
             self._complete(step, endpoint, found, uids)
@@ -217,11 +208,21 @@ class Writer:
             step.why = "somebody created the object during the restore"
         self._remember(step, found)
 
+    def _complete_successor(self, step: Step, endpoint: Endpoint, found: JsonObject, uids: Mapping[str, str]) -> None:
+        """Make the next claim of a controller, which has the old volume, equal to the source."""
+        step.living = found
+        step.is_created = True
+        if self._judge(step, found).fields:
+            with suppress(Refused):  # the verification reports what still differs
+                self._replace(step, endpoint, uids)
+        self._finish(step, endpoint, found, uids)
+
     def _complete(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
         """Finish an object of an interrupted run, or add the missing parts to one that somebody created again."""
         if is_unfinished(living):
             self._finish(step, endpoint, living, uids)
             return
+        self._reserve_volume(step)
         self.patch(step, missing_parts(_owned(step, uids), living))
         self._give_fields_back(step, endpoint, step.living or {}, uids)
 
@@ -302,16 +303,18 @@ class Writer:
         patch = {"metadata": {"resourceVersion": text(living, "metadata", "resourceVersion"), **fields}}
         return self._api.call("PATCH", f"{path}?fieldManager={manager}", patch, content_type=MERGE_PATCH)
 
-    def _free_volume(self, name: str) -> None:
-        """Free the volume of a deleted claim before the new claim exists, so that the new claim is bound at once."""
-        endpoint = self._served.find("v1", "PersistentVolume") if name else None
-        volume = self._api.get(endpoint.path("", name)) if endpoint is not None else None
-        patch = freeing(volume) if volume is not None else []
-        if endpoint is None or not patch:
-            return
-        if text(volume, "status", "phase") == "Bound":
-            raise NotYet(f"its volume {name} is not released from the deleted claim yet")
-        self._free(endpoint.path("", name), patch)
+    def _reserve_volume(self, step: Step) -> None:
+        """Free the volume of a claim before the claim is written, so that it is bound at once."""
+        if volume := _volume_of(step):
+            reserve_volume(self._api, volume, step.identity)
+
+    def _bind_successor(self, step: Step, found: JsonObject) -> None:
+        """Give the old volume to a claim that a controller has just created. Raises `NotYet` until it is bound."""
+        if not text(found, "spec", "volumeName"):
+            with suppress(WriteFailure):  # Kubernetes has bound it first
+                self.patch(step, {"spec": {"volumeName": _volume_of(step)}})
+        if text(found, "status", "phase") == "Pending":
+            raise NotYet("a controller has created the claim, which is not bound yet")
 
     def _free_content(self, snapshot: Step) -> None:
         """Free the content of a deleted snapshot. If the snapshot exists by now, the content may be bound to it already."""
@@ -340,6 +343,11 @@ class Writer:
         self._uids[step.reference] = text(living, "metadata", "uid")
 
 
+def _volume_of(step: Step) -> str:
+    """The volume that a claim must get; empty for other objects."""
+    return text(step.body, "spec", "volumeName") if step.identity.group_resource == "persistentvolumeclaims" else ""
+
+
 def _restores_status(step: Step, endpoint: Endpoint) -> bool:
     return endpoint.has_status and restored_status(step.identity, step.stored, {}) is not None
 
@@ -358,18 +366,3 @@ def _owned(step: Step, uids: Mapping[str, str]) -> JsonObject:
     """The body of the request, with references to those owners that exist now. The references have the present uids."""
     named = [{**owner, "uid": uids[text(owner, "uid")]} for owner, _ in step.owners if text(owner, "uid") in uids]
     return {**step.body, "metadata": {**step.body["metadata"], "ownerReferences": named}} if named else step.body
-
-
-def is_denial(answer: Answer) -> bool:
-    """Whether an admission webhook or policy has rejected the request."""
-    return _DENIED.search(answer.message) is not None
-
-
-def failure_of(answer: Answer) -> WriteFailure:
-    """The exception for an answer that is not a success."""
-    is_temporary = answer.status in _TEMPORARY or (
-        answer.status in (403, 409) and any(words in answer.message for words in _TEMPORARY_WORDS)
-    )
-    if is_temporary and not is_denial(answer):
-        return NotYet(answer.message, Cause.OUTAGE)
-    return Refused(answer.message, Cause.REFUSAL)

@@ -11,6 +11,7 @@ from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.references import Reference, definition_of
 from backstay.kube.objects import Objects
 from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.remedies import full_name_of
 from backstay.kube.values import Identity, KubernetesObject
 from backstay.text.plural import counted
 
@@ -43,13 +44,13 @@ def is_missed(obj: KubernetesObject, context: ExportContext) -> bool:
 
 def naming(objects: Sequence[KubernetesObject]) -> list[str]:
     """The arguments with which one `kube restore` selects `objects`, in all their namespaces."""
-    return [_argument(identity) for identity in _outermost(objects)]
+    return [full_name_of(identity) for identity in _outermost(objects)]
 
 
 def summary(objects: Sequence[KubernetesObject]) -> str:
     """The names of `objects` for people, such as `namespaces/pay (4 objects), configmaps/shop/menu`."""
     names = [
-        _argument(identity) + (f" ({counted(count, 'object')})" if count > 1 else "")
+        full_name_of(identity) + (f" ({counted(count, 'object')})" if count > 1 else "")
         for identity, count in _outermost(objects).items()
     ]
     more = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""
@@ -64,7 +65,3 @@ def _outermost(objects: Sequence[KubernetesObject]) -> Counter[Identity]:
         or identities.get(definition_of(identity), identity)
         for identity in sorted(identities.values())
     )
-
-
-def _argument(identity: Identity) -> str:
-    return "/".join(filter(None, (identity.group_resource, identity.namespace, identity.name)))

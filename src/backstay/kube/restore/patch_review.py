@@ -16,9 +16,9 @@ from backstay.kube.compare import MISSING, compare_objects
 from backstay.kube.export import ExportContext
 from backstay.kube.release import Release
 from backstay.kube.restore.executor import THREADS
-from backstay.kube.restore.object_writer import is_denial
 from backstay.kube.restore.request_bodies import MANAGER, STRICT, body
 from backstay.kube.restore.steps import Plan, Step
+from backstay.kube.restore.write_failures import is_denial
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 

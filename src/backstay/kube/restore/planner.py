@@ -16,7 +16,7 @@ from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of, why_not_needed
 from backstay.kube.export.drift import is_authored, written_fields
-from backstay.kube.export.facts import look_up, selects_pods, status_is_data
+from backstay.kube.export.facts import look_up, restores_pod, selects_pods, status_is_data
 from backstay.kube.export.references import (
     Reference,
     api_service_of,
@@ -35,7 +35,12 @@ from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.objects.existence import Names
 from backstay.kube.patches.patcher import Patcher
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.blocked_steps import drop_surplus_pods, hold_back_blocked
+from backstay.kube.restore.blocked_steps import (
+    drop_surplus_pods,
+    hold_back_blocked,
+    settle_exclusions,
+    settle_unreadable,
+)
 from backstay.kube.restore.conflicts import (
     Verdict,
     differences,
@@ -51,10 +56,10 @@ from backstay.kube.restore.former_uids import note_former_uids
 from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
+from backstay.kube.restore.recreated_objects import is_extended_definition, registered_node, with_helm_marks
 from backstay.kube.restore.remedies import Remedies
 from backstay.kube.restore.request_bodies import body, restored_status
-from backstay.kube.restore.schedule import requirements
-from backstay.kube.restore.selection import Wanted, choose, dependents, is_possible_custom_owner
+from backstay.kube.restore.selection import Wanted, choose, dependents
 from backstay.kube.restore.service_addresses import Addresses, without
 from backstay.kube.restore.step_patches import StepPatches
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
@@ -105,6 +110,7 @@ class Planner:
         self.context = ExportContext(
             exists=Names(objects, living.namespace).has,
             has_selector=selects_pods(objects),
+            restores_pod=restores_pod(objects),
             has_volume=lambda volume, *claim: bool(volume) and self.volumes.name_for(volume, *claim) == volume,
             keeps_addresses=not is_other_cluster,
             status_is_data=status_is_data(objects),
@@ -148,8 +154,9 @@ class Planner:
         self._add_unselected()
         self._patcher.require_all_used()
         plan = Plan(sorted(self._steps.values(), key=lambda planned: (rank(planned.identity), planned.identity)))
-        self._settle_exclusions(plan)
-        self._settle_unreadable(plan)
+        if self._wanted.excluded.names:
+            settle_exclusions(plan, self._stays_missing)
+        settle_unreadable(plan, self._living)
         hold_back_blocked(plan)
         drop_surplus_pods(plan)
         plan.warnings += [*self._patcher.warnings(), *self._services_without_pods(plan)]
@@ -168,7 +175,15 @@ class Planner:
     def _verdict(self, step: Step, living: JsonObject | None) -> Verdict:
         if self._patches.spare(step, living) and step.body:
             self._make_body(step)
-        return judge(step.identity, step.stored, living, self.context, is_patched=step.is_patched)
+        verdict = judge(step.identity, step.stored, living, self.context, is_patched=step.is_patched)
+        is_replaced = verdict.action is Action.CONFLICT and is_recreation(step.stored, living or {})
+        if is_replaced and is_extended_definition(step.identity, verdict.fields) and not self._may_overwrite(step):
+            step.adaptation = "it was installed again with more fields, and keeps them"
+            return Verdict(Action.KEEP)
+        return verdict
+
+    def _may_overwrite(self, step: Step) -> bool:
+        return (obj := self.stored(step.reference)) is not None and obj.key in self._overwrite
 
     def take_over(self, step: Step) -> None:
         """Turn a step into a creation: its object has vanished since the plan, or its controller does not create it."""
@@ -334,6 +349,24 @@ class Planner:
             step.is_confined = bool(step.adaptation)
         if not self._storage.is_foreign(step):
             self._storage.keep_retained(step)
+        if step.creator is Creator.NOBODY or self._is_chosen_node(step):
+            self._adapt_to_present(step)
+
+    def _adapt_to_present(self, step: Step) -> None:
+        living = self._living.referred(step.reference)
+        if not living or is_terminating(living):
+            return
+        is_new = is_recreation(step.stored, living)
+        if self._is_chosen_node(step):
+            if is_new or step.reference not in self._single_overwritten:
+                step.stored = registered_node(step.stored, living)
+        elif is_new and (marked := with_helm_marks(step.stored, living)) != step.stored:
+            step.stored = marked
+            step.adaptation = "Helm has installed it again, and it keeps Helm's marks"
+
+    def _is_chosen_node(self, step: Step) -> bool:
+        """Whether it is a Node that the user has asked for, by its name or its type."""
+        return step.identity.group_resource == "nodes" and (step.is_named or "nodes" in self._wanted.named_types)
 
     def _defer(self, step: Step, why: str) -> None:
         """Plan an object that cannot be compared, because the server cannot read its type now."""
@@ -460,10 +493,11 @@ class Planner:
         """Whether somebody has changed an object that Kubernetes creates, such as a built-in role."""
         if step.was_missing or self.is_other_cluster or step.creator is Creator.NOT_NEEDED:
             return False
-        return self.judge(step, step.living or {}).action is Action.CONFLICT
+        changes = (Action.CONFLICT, Action.FINISH) if self._is_chosen_node(step) else (Action.CONFLICT,)
+        return self.judge(step, step.living or {}).action in changes
 
     def _is_authored(self, step: Step, living: JsonObject | None) -> bool:
-        if step.creator is Creator.NOBODY:
+        if step.creator is Creator.NOBODY or self._is_chosen_node(step):
             return True
         if controller_of(step.stored):  # also if it is an orphan now
             return False
@@ -522,36 +556,6 @@ class Planner:
         is_deployed = text(above, "kind") == "Deployment"
         return direct._replace(kind="Deployment", name=text(above, "name")) if is_deployed else direct
 
-    def _settle_exclusions(self, plan: Plan) -> None:
-        """Hold back the objects that cannot do without an excluded one, and warn about those that can."""
-        if not self._wanted.excluded.names:
-            return
-        users: dict[Reference, Step] = {}
-        for step in (step for step in plan.steps if step.may_be_created or (step.is_awaited and step.is_expected)):
-            if lacking := next(filter(self._stays_missing, requirements(step)), None):
-                step.problem, step.cause = f"it needs {lacking}, which is missing and excluded", Cause.EXCLUSION
-            elif step.may_be_created:
-                identity, stored = step.identity, step.stored
-                wanted = (*needs(identity, stored), *uses(identity, stored), *(owner for _, owner in step.owners))
-                users |= dict.fromkeys(filter(self._stays_missing, wanted), step)
-        plan.warnings += [
-            f"{reference} is missing and excluded, but {step.reference} refers to it"
-            for reference, step in users.items()
-        ]
-
-    def _settle_unreadable(self, plan: Plan) -> None:
-        """Hold back the custom objects that may own a missing object that cannot be decoded: an operator would invent it."""
-        lost = {
-            step.identity.namespace: step.reference
-            for step in plan.steps
-            if step.left is Left.NOT_READ and is_gone(self._living.referred(step.reference))
-        }
-        for step in (step for step in plan.steps if step.may_be_created and not step.problem):
-            children = (child for child in lost.values() if is_possible_custom_owner(step.reference, child.namespace))
-            if child := next(children, None):
-                step.problem = f"it may own {child}, which cannot be decoded; its operator would make a new one"
-                step.cause = Cause.OTHER_STEP
-
     def _is_excluded(self, reference: Reference) -> bool:
         found = self.stored(reference)
         return found is not None and self._wanted.excluded.has(found.identity)
@@ -572,7 +576,7 @@ class Planner:
 
     def _settle_links(self, step: Step) -> None:
         """Plan to connect an object that has outlived its owner or its claim with the restored one."""
-        if step.action not in (Action.KEEP, Action.LEAVE):
+        if step.action not in (Action.KEEP, Action.LEAVE) or step.left is Left.OF_POD:
             return
         is_adopted = step.identity.group_resource in _ADOPTED and step.creator is not Creator.NOBODY
         step.owners = tuple(

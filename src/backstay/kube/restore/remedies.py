@@ -5,15 +5,17 @@ from __future__ import annotations
 from backstay.errors.suggest import Command, advice, arguments, fragment, options
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
+from backstay.kube.restore.conflicts import is_recreation
 from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Plan, Step
+from backstay.kube.restore.steps import Action, Plan, Step
 from backstay.kube.values import Identity
 
 
 class Remedies:
-    """`restore` is the user's command with its source, state and cluster, and without its selection."""
+    """`restore` is the user's command with its source, state and cluster, and without its `selection`."""
 
-    def __init__(self, restore: Command, wanted: Wanted) -> None:
+    def __init__(self, restore: Command, selection: Command, wanted: Wanted) -> None:
+        self.same_command = fragment("{}{}", restore, selection)
         self._restore, self._wanted = restore, wanted
 
     def of_namespace(self, namespace: str) -> Command:
@@ -28,6 +30,23 @@ class Remedies:
         """For an object that the cluster has in another form."""
         command = fragment("{} --overwrite {}", self._naming(identity), name_of(identity))
         return advice("restore it as in the backup with `{}`", command)
+
+    def replacing(self, plan: Plan, *, with_overwrites: bool) -> str:
+        """The same command, with the permission to replace what is in the way of `plan`; empty if nothing is."""
+        offered = [obstacle for obstacle in plan.obstacles if obstacle.is_offered]
+        replaced = dict.fromkeys(self.argument(obstacle.container or obstacle.identity) for obstacle in offered)
+        in_the_way = {obstacle.reference for obstacle in plan.obstacles}
+        others = [step for step in plan.steps if with_overwrites and step.reference not in in_the_way]
+        overwritten = [self.argument(step.identity) for step in others if is_mere_replacement(step)]
+        if not replaced and not overwritten:
+            return ""
+        return fragment(
+            "{}{}{}", self.same_command, options("--replace", replaced), options("--overwrite", overwritten)
+        )
+
+    def argument(self, identity: Identity) -> str:
+        """The name of an object in the same command."""
+        return name_of(identity) if identity.namespace == self._wanted.namespace else full_name_of(identity)
 
     def account_for(self, plan: Plan) -> None:
         """Give a remedy to each object that is left out or adapted. One that the user has asked for becomes a problem."""
@@ -65,3 +84,23 @@ class Remedies:
 def name_of(identity: Identity) -> str:
     """An object as the command line names it: `deployments.apps/web`."""
     return f"{identity.group_resource}/{identity.name}"
+
+
+def full_name_of(identity: Identity) -> str:
+    """Like `name_of`, for a command without -n: `deployments.apps/shop/web`."""
+    return "/".join(filter(None, (identity.group_resource, identity.namespace, identity.name)))
+
+
+def by_replacing(plan: Plan) -> str:
+    """The advice to run `plan.next_command`; empty if there is none."""
+    return advice("save and replace what is in the way with `{}`", plan.next_command) if plan.next_command else ""
+
+
+def is_mere_replacement(step: Step) -> bool:
+    """Whether an update gets rid of an object that was created in the place of the lost one.
+
+    Only a person decides about fewer replicas, and about an older definition, which would take fields from existing objects.
+    """
+    is_updatable = step.action is Action.CONFLICT and not step.fixed_fields
+    needs_decision = step.identity.kind == "CustomResourceDefinition" or step.stops_replicas
+    return is_updatable and not needs_decision and is_recreation(step.stored, step.living or {})

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence, Set
+from collections.abc import Callable, Set
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import READ_ONLY, Command, advice, arguments, fragment, suggest
+from backstay.errors.suggest import Command, arguments, fragment
 from backstay.kube.api_server import ApiServer, Served
-from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import FIRST_NAMESPACE, Reference
 from backstay.kube.history.accidents import EarlierChanges
@@ -18,36 +19,38 @@ from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.access_review import require_rights
 from backstay.kube.restore.additions import Additions, prune, why_incomplete
-from backstay.kube.restore.backends import backend_remedy, failed_backend
 from backstay.kube.restore.blocked_steps import drop_unused_revisions, fail_dependents
 from backstay.kube.restore.claims import Claims
 from backstay.kube.restore.conflicts import STILL_THERE
 from backstay.kube.restore.dependencies import Lacks
 from backstay.kube.restore.executor import carry_out
 from backstay.kube.restore.helm_releases import keep_releases_whole
-from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.live_objects import Forecast, Living
 from backstay.kube.restore.object_writer import Writer
+from backstay.kube.restore.obstacles import ObstacleSearch, after_removal
 from backstay.kube.restore.other_losses import absent_objects, is_missed, naming
 from backstay.kube.restore.patch_review import PatchReview
+from backstay.kube.restore.pending_deletions import end_deletions, retain_volumes
 from backstay.kube.restore.planner import Planner
-from backstay.kube.restore.remedies import Remedies, name_of
+from backstay.kube.restore.remedies import Remedies
+from backstay.kube.restore.result_check import ResultCheck
 from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Action, Addition, Cause, OtherLosses, Plan, Step
+from backstay.kube.restore.steps import Action, Cause, Obstacle, OtherLosses, Plan, Step
 from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone
 from backstay.kube.restore.undo_file import save_replaced
-from backstay.kube.restore.update_review import UpdateReview, lost_by_deletion
+from backstay.kube.restore.update_review import UpdateReview
 from backstay.kube.restore.verification import PATIENCE_SECONDS, Verification
 from backstay.kube.safe_access import text
-from backstay.text.plural import counted
-
-_MOST_NAMED = 10
 
 
 class Restore:
-    """Call `wait_for_namespaces`, `plan`, `prepare`, `run`, `find_other_losses`, `require_success` and `require_no_doubt`.
+    """Call `wait_for_namespaces`, `plan`, `prepare`, `run`, `find_other_losses` and `result_check`.
 
     The order matters. A dry run only plans.
     """
+
+    _planner: Planner
+    _review: UpdateReview
 
     def __init__(
         self,
@@ -57,14 +60,20 @@ class Restore:
         *,
         overwrite: Set[bytes] = frozenset(),
         wait_seconds: float,
+        finalizer_seconds: float,
         is_other_cluster: bool = False,
         prunes: bool = False,
         earlier: EarlierChanges | None = None,
         command: Command,
+        selection: Command,
         helm_options: Command,
     ) -> None:
-        """`command` restores from the same state into the same cluster, and `helm_options` make Helm use that cluster."""
-        self._remedies = Remedies(command, wanted)
+        """`command` restores from the same state into the same cluster, and `selection` has the user's other words.
+
+        `helm_options` make Helm use that cluster.
+        """
+        self._remedies = Remedies(command, selection, wanted)
+        self._finalizer_seconds = finalizer_seconds
         self._earlier = earlier
         self._helm_options = helm_options
         self._objects = objects
@@ -84,27 +93,83 @@ class Restore:
             overwrite=overwrite,
             is_other_cluster=is_other_cluster or bool(wanted.copied_from),
         )
-        self._planner = self._new_planner()
-        self._review = UpdateReview(api, self._living, self._planner.context)
         self._may_work_later = False
 
     def wait_for_namespaces(self) -> None:
-        """If namespaces that the restore needs are being deleted, wait until they are gone. Raises `NAMESPACE_ENDING`."""
-        wanted = self._wanted.namespace
-        ending = ending_namespaces(self._api, [wanted] if wanted is not None else None)
-        if not ending:
+        """Wait until the needed namespaces that are being deleted are gone, unless there is something to save in them.
+
+        Raises `NAMESPACE_ENDING`.
+        """
+        if not self._ending_namespaces():
             return
-        steps = [step for step in self.plan().steps if step.action is not Action.LEAVE]
-        needed = {step.identity.namespace or step.identity.name for step in steps}
-        for name in ending:
-            if name in needed:
+        plan = self.plan()
+        if not plan.retained and not plan.obstacles:
+            for name in plan.ending_namespaces:
                 wait_until_gone(self._api, self._served, name, self._wait_seconds)
         self._living.forget()
+
+    def plan(self, *, asks: bool = False) -> Plan:
+        """The plan, for the cluster as it will be once the way is clear. If a person is asked, it replaces what it can.
+
+        Raises `OTHER_CLUSTER`, `PATCH_INVALID`, and `API_FORBIDDEN` if the user may not read the objects.
+        """
+        search = ObstacleSearch(self._api, self._served, self._living, self._wanted.excluded)
+        forecast = Forecast(namespaces=self._ending_namespaces())
+        plan = self._plan_for(forecast)
+        if at_risk := search.volumes_at_risk(plan, self._planner.volumes):
+            forecast.objects |= at_risk
+            plan = self._plan_for(forecast)
+        plan.obstacles = search.find(plan)
+        for obstacle in plan.obstacles:
+            names = {obstacle.reference, Reference.to(obstacle.container or obstacle.identity)}
+            obstacle.is_allowed = bool(names & self._wanted.replaceable) or (asks and obstacle.is_offered)
+        if plan.removed:
+            plan = self._plan_after_removal(plan.removed, forecast, search)
+        needed = {
+            step.identity.namespace or step.identity.name for step in plan.steps if step.action is not Action.LEAVE
+        }
+        plan.ending_namespaces = [name for name in forecast.namespaces if name in needed]
+        existing = {volume.name for volume in at_risk if self._living.referred(volume)}
+        plan.retained = sorted(existing.union(search.volumes_behind(plan.removed)))
+        plan.next_command = self._next_command(plan)
+        return plan
+
+    def _ending_namespaces(self) -> list[str]:
+        wanted = self._wanted.namespace
+        try:
+            return ending_namespaces(self._api, [wanted] if wanted is not None else None)
+        except errors.ApiForbidden:
+            return []  # the plan reports the rights that it needs
+
+    def _plan_after_removal(self, allowed: list[Obstacle], forecast: Forecast, search: ObstacleSearch) -> Plan:
+        forecast.objects |= {obstacle.reference: after_removal(obstacle) for obstacle in allowed}
+        self._wanted = replace(self._wanted, replaceable=self._wanted.replaceable | {one.reference for one in allowed})
+        plan = self._plan_for(forecast)
+        created = {step.reference: step for step in plan.of(Action.CREATE)}
+        for obstacle in allowed:
+            if (step := created.get(obstacle.reference)) is not None:
+                step.obstacle = obstacle
+                step.held = ""
+            if obstacle.container and (container := created.get(Reference.to(obstacle.container))):
+                container.held = ""
+        # An object that could not be created again stays.
+        plan.obstacles = [obstacle for obstacle in allowed if obstacle.reference in created or obstacle.container]
+        known = {obstacle.reference for obstacle in allowed}
+        plan.obstacles += [obstacle for obstacle in search.find(plan) if obstacle.reference not in known]
+        return plan
+
+    def _next_command(self, plan: Plan) -> str:
+        """Another cluster has its own objects, a Helm release goes back as a whole, and an overwrite would apply patches."""
+        needs_decision = self._is_other_cluster or plan.helm_advice or self._wanted.patches or self._wanted.copied_from
+        return self._remedies.replacing(plan, with_overwrites=not needs_decision)
+
+    def _plan_for(self, forecast: Forecast) -> Plan:
         self._planner = self._new_planner()
         self._review = UpdateReview(self._api, self._living, self._planner.context)
+        with self._living.assuming(forecast):
+            return self._compare()
 
-    def plan(self) -> Plan:
-        """The plan. Raises `OTHER_CLUSTER`, `PATCH_INVALID`, and `API_FORBIDDEN` if the user may not read the objects."""
+    def _compare(self) -> Plan:
         if not self._is_other_cluster:
             self._require_same_cluster()
         incomplete = why_incomplete(self._objects)
@@ -146,15 +211,18 @@ class Restore:
     def abandoned_plan(self) -> Plan:
         """The plan, for a restore that cannot begin: every object that is missing has a `problem`."""
         self._living.forget()
-        plan = self._new_planner().plan()
+        plan = self.plan()
+        plan.retained = []
         for step in plan.steps:
             if step.is_expected and step.was_missing:
-                step.problem = f"{STILL_THERE}; {step.held}" if step.held else "it is missing, and nothing was written"
+                step.problem = f"{STILL_THERE}; {step.held}" if step.held else "it is missing, and nothing was restored"
                 step.cause = Cause.DELETION if step.held else None
         return plan
 
     def run(self, plan: Plan) -> None:
         """Carry out `plan`, and verify the result."""
+        retain_volumes(self._api, plan.retained, self._remedies.same_command)
+        unsettled = _unsettled(plan)
         prune(self._api, plan.pruned, self._wait_seconds)  # first, because a new quota or webhook may refuse the writes
         writer = Writer(self._api, self._served, self._living, self._planner.judge)
 
@@ -166,6 +234,9 @@ class Restore:
         for survivor in (step for step in plan.steps if step.lacks_only_links):
             if not writer.unlink(survivor, deleted) and survivor.creator in (Creator.NOBODY, Creator.HISTORY):
                 self._planner.take_over(survivor)  # now, before its owner
+        end_deletions(
+            self._api, self._served, plan, wait_seconds=self._wait_seconds, finalizer_seconds=self._finalizer_seconds
+        )
         # Without other writes, nothing is set in motion that could make an unreadable type readable.
         seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, PATIENCE_SECONDS)
         write([step for step in plan.attempted if not step.lacks_only_links], seconds)
@@ -174,6 +245,20 @@ class Restore:
         fail_dependents(plan)
         self._may_work_later |= Verification(plan, self._planner, self._living, writer, write).run(self._wait_seconds)
         self._review.run(Plan(list(plan.of(Action.CONFLICT))))  # some conflicts have appeared since the plan
+        plan.next_command = self._next_command(plan)
+        if _unsettled(plan) - unsettled:
+            self._find_new_obstacles(plan)
+
+    def _find_new_obstacles(self, plan: Plan) -> None:
+        """Controllers have been faster than the restore, so the advice needs a new look at the cluster."""
+        self._living.forget()
+        with suppress(errors.BackstayError):  # the report of the restore matters more
+            fresh = self.plan()
+            done = [obstacle for obstacle in plan.removed if obstacle.is_gone]
+            plan.obstacles = done + [obstacle for obstacle in fresh.obstacles if not obstacle.is_allowed]
+            plan.next_command = fresh.next_command
+            if not plan.next_command and {one.reference for one in done} & {one.reference for one in fresh.removed}:
+                plan.next_command = self._remedies.same_command  # a controller has created yet another one
 
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
         """Set `plan.other_losses` to what is still missing of the `accident`, or else of the whole source.
@@ -198,78 +283,16 @@ class Restore:
             command = fragment("{} {}", command, arguments(naming(missing)))
             plan.other_losses = OtherLosses(objects=missing, command=command, is_same_accident=accident is not None)
 
-    def require_success(self, plan: Plan) -> None:
-        """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source."""
-        failed = sorted((step for step in plan.steps if step.problem), key=lambda step: step.cause is Cause.OTHER_STEP)
-        if failed:
-            may_work_later = self._may_work_later or any(step.cause is Cause.OUTAGE for step in failed)
-            kind = errors.RESTORE_INCOMPLETE if may_work_later else errors.RESTORE_REFUSED
-            raise kind.error(
-                f"{counted(len(failed), 'object is', 'objects are')} not restored",
-                why=_reasons(failed),
-                next_step=next(filter(None, map(self._remedy, failed[:_MOST_NAMED])), ""),
-            )
-        _require_no_conflicts(plan, has_patches=bool(self._wanted.patches))
-        if altered := [step for step in plan.steps if step.lasting_differences]:
-            raise errors.RESTORE_CONFLICT.error(
-                f"{counted(len(altered), 'restored object differs', 'restored objects differ')} from the backup",
-                why="\n".join(
-                    f"{_name(step)}: {', '.join(step.lasting_differences)}" for step in altered[:_MOST_NAMED]
-                ),
-                next_step="the API server, a webhook or a controller has changed these fields; check that the new values are right",
-            )
-        self._require_nothing_added(plan)
-
-    def require_no_doubt(self, plan: Plan) -> None:
-        """Raise `RESTORE_CONFLICT` if the state may lie in the middle of an accident. Its advice names another state."""
-        if self._earlier is not None and (doubted := [step for step in plan.steps if step.is_in_doubt]):
-            raise errors.RestoreConflict(
-                f"{counted(len(doubted), 'object was', 'objects were')} changed or added just before the restored state",
-                why=", ".join(map(_name, doubted[:_MOST_NAMED])),
-                next_step="if that was intended, nothing is left to do. If it was a part of the accident, repeat the command "
-                f"with {fragment('--at {}', self._earlier.at)} to see the differences",
-            )
-
-    def _require_nothing_added(self, plan: Plan) -> None:
-        if left := [addition for addition in plan.added if not addition.is_gone]:
-            way = "the report says why each one stays" if self._prunes else "keep them, or delete them with --prune"
-            raise errors.RestoreConflict(
-                f"{counted(len(left), 'object was', 'objects were')} added since the backup",
-                why=", ".join(map(_name, left[:_MOST_NAMED])),
-                next_step="\n".join(plan.helm_advice) or way,
-            )
-        if self._prunes and plan.unlisted:
-            raise errors.RestoreConflict(
-                "some types could not be searched for added objects",
-                why=", ".join(plan.unlisted[:_MOST_NAMED]),
-                next_step="run the same command again when these types can be listed, or leave them out with --exclude TYPE",
-            )
-
-    def _remedy(self, step: Step) -> str:
-        """What to do about one object that the server refuses; empty if nothing is known beyond the server's message."""
-        if step.remedy and step.cause in (None, Cause.IN_USE):
-            return advice("{}: {}", _name(step), step.remedy)
-        if step.cause is Cause.DELETION:
-            return advice(errors.NAMESPACE_ENDING.next_step)
-        if step.cause is Cause.REFUSAL:
-            return _by_patching(step)
-        if step.cause is Cause.SCALE_DOWN:
-            return "keep the present number of replicas with --patch, or scale the StatefulSet down yourself first"
-        if step.cause is Cause.EXCLUSION:
-            return "remove that --exclude, create the missing object yourself, or exclude the objects that need it too"
-        if step.left is Left.NOT_READ:
-            return (
-                "add --encryption-config FILE if the object is encrypted. To restore the others without this type, add "
-                f"{fragment('--exclude {}', step.identity.group_resource)}; operators then make new ones"
-            )
-        if step.cause is Cause.OUTAGE:
-            backend = failed_backend(self._api, step.problem, text(step.body or step.stored, "apiVersion"))
-            return backend_remedy(self._api, backend) if backend is not None else ""
-        if step.is_awaited and step.cause is None:
-            namespace = step.identity.namespace or "default"
-            events = suggest(READ_ONLY, "kubectl get events -n {}", namespace)
-            return f"check that the controller runs, and look for its errors with `{events}`; then run the same command again"
-        return ""
+    def result_check(self) -> ResultCheck:
+        """What decides the exit status, after `run`."""
+        return ResultCheck(
+            api=self._api,
+            remedies=self._remedies,
+            earlier=self._earlier,
+            prunes=self._prunes,
+            has_patches=bool(self._wanted.patches),
+            may_work_later=self._may_work_later,
+        )
 
     def _require_same_cluster(self) -> None:
         """Compare the uids of the namespace kube-system. A user who may not read it is trusted to have chosen the right context."""
@@ -282,55 +305,7 @@ class Restore:
             )
 
 
-def _require_no_conflicts(plan: Plan, *, has_patches: bool) -> None:
-    conflicts = [step for step in plan.steps if step.action is Action.CONFLICT or (step.fixed_fields and step.fields)]
-    if not conflicts:
-        return
-    ways = []
-    if replaceable := [step for step in conflicts if not step.fixed_fields]:
-        first, kind = _name(replaceable[0]), replaceable[0].identity.group_resource
-        all_of_kind = f", or {fragment('--overwrite {}', kind)} to replace all of this type"
-        ways.append(
-            f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
-            + (all_of_kind if len(replaceable) > 1 and not has_patches else "")  # it would patch the healthy ones too
-            + ("; an object that you overwrite gets the patches too" if has_patches else "")
-        )
-    if fixed := [step for step in conflicts if step.fixed_fields]:
-        ways.append(_by_deleting(fixed[0]) if fixed[0].needs_deletion else _by_patching(fixed[0]))
-    if plan.helm_advice:  # only a named object may leave its release
-        ways = [*ways, *plan.helm_advice] if conflicts[0].is_named else plan.helm_advice
-    source = "patched backup" if all(step.is_patched for step in conflicts) else "backup"
-    names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
-    more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
-    raise errors.RESTORE_CONFLICT.error(
-        f"existing objects differ from the {source}, and were not replaced ({len(conflicts)} in all)",
-        why=f"{names}{more}",
-        next_step="\n".join(ways),
-    )
-
-
-def _reasons(steps: Sequence[Step]) -> str:
-    lines = [f"{_name(step)}: {step.problem.partition(chr(10))[0]}" for step in steps[:_MOST_NAMED]]
-    return "\n".join(lines + [f"and {len(steps) - _MOST_NAMED} more"] * (len(steps) > _MOST_NAMED))
-
-
-def _name(step: Step | Addition) -> str:
-    return name_of(step.identity)
-
-
-def _by_deleting(step: Step) -> str:
-    """The decision about fields that are fixed when an object is created."""
-    namespace = step.identity.namespace
-    place = f" in the namespace {namespace}" if namespace else ""
-    return (
-        f"no update can change {step.fixed_fields[0].path}. Decide whether to keep {_name(step)}{place} as it is. "
-        f"If you delete it, the same command creates it from the backup, but you lose {lost_by_deletion(step)}"
-    )
-
-
-def _by_patching(step: Step) -> str:
-    """The ways around an object whose values the server or a webhook does not accept."""
-    way = f"change what the cluster does not accept in {_name(step)} with --patch FILE"
-    if step.identity.kind == "Namespace":
-        return way
-    return f"{way}, or leave the object out with {fragment('--exclude {}', _name(step))}"
+def _unsettled(plan: Plan) -> set[Step]:
+    """The steps that may have an obstacle: conflicts, and claims with a problem."""
+    claims = (step for step in plan.steps if step.problem and step.identity.kind == "PersistentVolumeClaim")
+    return {*plan.of(Action.CONFLICT), *claims}

@@ -34,6 +34,8 @@ class Wanted:
     """A later state of the cluster. If it is given, only objects that are missing there are restored."""
     overwritten: frozenset[bytes] = frozenset()
     """The objects that --overwrite names as TYPE/NAME. They are restored whatever the other fields say."""
+    replaceable: frozenset[Reference] = frozenset()
+    """The objects that --replace names."""
     excluded: Excluded = NOTHING
     """These are not restored, also if other objects need them, and are not pruned."""
     patches: tuple[Patch, ...] = ()

@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 from backstay.kube.compare import FieldChange
 from backstay.kube.export import Left
-from backstay.kube.export.creators import Creator
-from backstay.kube.export.references import Reference
-from backstay.kube.finalizers import is_gone
+from backstay.kube.export.creators import Creator, controller_of
+from backstay.kube.export.references import Reference, claims_of_replicas
+from backstay.kube.finalizers import is_gone, without_deletion
 from backstay.kube.restore.service_addresses import AddressChange, changed_addresses
 from backstay.kube.restore.volumes import Data, Fate
 from backstay.kube.safe_access import text
@@ -75,6 +75,60 @@ class Cause(Enum):
     """The deletion of the cluster's object cannot end, because another object uses it."""
     OTHER_STEP = auto()
     """The object waits for another one, which has a problem."""
+
+
+class ObstacleKind(Enum):
+    """Why an object of the cluster is in the way. The values are part of the JSON output."""
+
+    NEW_CLAIM = "new-claim"
+    """It is a claim without the old volume, which still exists."""
+    FINALIZER = "finalizer"
+    """Its deletion waits for another program."""
+    IN_USE = "in-use"
+    """It is a deleted claim, volume or snapshot content, which Kubernetes keeps as long as it is used."""
+    FIXED_FIELD = "fixed-field"
+    """It differs in a field that no update can change."""
+
+
+@dataclass(slots=True, kw_only=True, eq=False)
+class Obstacle:
+    """An object that the cluster has at `path`, and that must go before the restore can finish."""
+
+    kind: ObstacleKind
+    identity: Identity
+    living: JsonObject
+    path: str
+    why: str
+    container: Identity | None = None
+    """The namespace or the definition whose deletion it holds up."""
+    pods: tuple[JsonObject, ...] = ()
+    """The Pods that run on a new claim."""
+    displaced_volume: str = ""
+    caution: str = ""
+    """What a person must check first. Such an object is replaced only if the user types its name."""
+    is_allowed: bool = False
+    is_gone: bool = False
+
+    @property
+    def reference(self) -> Reference:
+        return Reference.to(self.identity)
+
+    @property
+    def holds_namespace(self) -> bool:
+        """Whether it goes with its namespace, like all its dependents."""
+        return self.container is not None and self.container.kind == "Namespace"
+
+    @property
+    def is_offered(self) -> bool:
+        """Whether the question on a terminal, and the printed command, would allow it."""
+        return not (self.is_allowed or self.is_gone or self.caution)
+
+    @property
+    def saved(self) -> list[tuple[Identity, JsonObject]]:
+        """What goes with it, and no controller creates again."""
+        pod = self.identity._replace(resource="pods", kind="Pod")
+        bare = [(pod._replace(name=text(obj, "metadata", "name")), obj) for obj in self.pods if not controller_of(obj)]
+        return [(self.identity, without_deletion(self.living)), *bare]
 
 
 @dataclass(slots=True, eq=False)
@@ -143,7 +197,9 @@ class Step:
     fate: Fate | None = None
     """What happens to the data of a claim or a snapshot."""
     prospect: Fate | None = None
-    """For a claim in conflict: its `fate` if a person deletes it, and repeats the restore."""
+    """For a claim that has another volume now: what has become of its old one."""
+    obstacle: Obstacle | None = None
+    """The object of this name that is removed just before this one is created."""
     volume: str = ""
     """The volume to which a claim must be bound in the end, for its `fate` to be true."""
     unretained: str = ""
@@ -183,6 +239,13 @@ class Step:
     def has_old_data(self) -> bool:
         """Whether the object has its old data in the end, or stands for none."""
         return self.fate is None or self.fate.data is Data.OLD
+
+    @property
+    def stops_replicas(self) -> bool:
+        """Whether the cluster's StatefulSet has replicas with claims that the one of the source does not have."""
+        return set(claims_of_replicas(self.identity, self.living or {})) > set(
+            claims_of_replicas(self.identity, self.body)
+        )
 
     @property
     def is_patched(self) -> bool:
@@ -266,6 +329,13 @@ class Plan:
     """All steps, in the order of their types."""
 
     steps: list[Step]
+    obstacles: list[Obstacle] = field(default_factory=list)
+    retained: list[str] = field(default_factory=list)
+    """The volumes that get the policy Retain first, because their claims are being deleted."""
+    ending_namespaces: list[str] = field(default_factory=list)
+    """The namespaces whose deletion must end before they can be restored."""
+    next_command: str = ""
+    """Repeats the restore, and replaces what is in its way."""
     lacks: list[Lack] = field(default_factory=list)
     other_losses: OtherLosses | None = None
     why_unsearched: str = ""
@@ -299,13 +369,17 @@ class Plan:
     @property
     def is_complete(self) -> bool:
         """Whether the plan is known to make the selection equal to the source."""
-        return self.added == self.pruned and not any(
-            step.problem
-            or step.held
-            or step.is_in_doubt
-            or step.fixed_fields
-            or step.action in (Action.CONFLICT, Action.DEFER)
-            for step in self.steps
+        return (
+            self.added == self.pruned
+            and self.obstacles == self.removed
+            and not any(
+                step.problem
+                or step.held
+                or step.is_in_doubt
+                or step.fixed_fields
+                or step.action in (Action.CONFLICT, Action.DEFER)
+                for step in self.steps
+            )
         )
 
     @property
@@ -320,7 +394,17 @@ class Plan:
         return [addition for addition in self.added if addition.is_pruned]
 
     @property
+    def removed(self) -> list[Obstacle]:
+        """The obstacles that may be removed."""
+        return [obstacle for obstacle in self.obstacles if obstacle.is_allowed]
+
+    @property
+    def changes_cluster(self) -> bool:
+        return bool(self.attempted or self.pruned or self.removed or self.retained)
+
+    @property
     def replaced(self) -> list[tuple[Identity, JsonObject]]:
         """The objects of the cluster that are overwritten or deleted."""
         overwritten = [(step.identity, step.living or {}) for step in self.of(Action.OVERWRITE)]
-        return overwritten + [(addition.identity, addition.living) for addition in self.pruned]
+        pruned = [(addition.identity, addition.living) for addition in self.pruned]
+        return overwritten + pruned + [saved for obstacle in self.removed for saved in obstacle.saved]

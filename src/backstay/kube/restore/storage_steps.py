@@ -143,24 +143,36 @@ class StorageSteps:
     def needs_of_claim(self, claim: Step) -> Iterator[Reference]:
         """Its volume, or else what fills its new one. A claim that only waits for its old volume is no conflict."""
         old, present = text(claim.body, "spec", "volumeName"), text(claim.living, "spec", "volumeName")
-        if (
-            not claim.was_missing
-            and old
-            and not present
-            and [field.path for field in claim.fields] == ["spec.volumeName"]
-        ):
-            living = self.volumes.with_disk_of(old)
-            if living is None or mapping(living, "spec", "claimRef").keys() & {"name", "uid"} == {"name"}:
-                claim.action, claim.why, claim.fields = Action.KEEP, "", ()  # Kubernetes binds it to a reserved volume
-                present = old
+        is_unbound = not present or text(claim.living, "status", "phase") == "Pending"
+        lacks_only_volume = present in ("", old) and {field.path for field in claim.fields} <= {"spec.volumeName"}
+        if old and is_unbound and lacks_only_volume and claim.action in (Action.KEEP, Action.CONFLICT):
+            self._bind_claim(claim, old)
+            present = old
         if volume := old if claim.was_missing else present:
             yield _volume(volume)
         elif claim.was_missing and (source := data_source_of(claim.body)):
             yield source
 
+    def _bind_claim(self, claim: Step, old: str) -> None:
+        """Plan a claim that exists without a volume. Kubernetes binds it by itself if the old volume is reserved for it."""
+        volume = self.volumes.with_disk_of(old)
+        holder = mapping(volume, "spec", "claimRef")
+        is_reserved = bool(holder) and text(holder, "uid") in ("", text(claim.living, "metadata", "uid"))
+        if volume is None or is_reserved:
+            claim.action = Action.KEEP
+            claim.why = ""
+            claim.fields = ()
+        elif text(claim.living, "metadata", "uid") != text(claim.stored, "metadata", "uid"):
+            claim.action = Action.FINISH
+            claim.why = "it was created again, and waits for a volume"
+            claim.fate = self.volumes.doubt_about(old) or Fate.KEPT
+            claim.volume = old
+
     def why_without_data(self, step: Step) -> str:
         """Why a missing volume, snapshot or content would not stand for its old data; empty if it would, and for other objects."""
         resource = step.identity.group_resource
+        if resource == "persistentvolumeclaims":
+            return ""
         if resource == _VOLUMES and not step.held and (other := self.volumes.with_disk_of(step.identity.name)):
             step.remedy = "use that volume: a disk with two volumes could be mounted twice"
             return f"the cluster has its disk as the volume {text(other, 'metadata', 'name')}"

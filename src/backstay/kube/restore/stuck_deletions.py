@@ -24,46 +24,45 @@ _BOUND_TO = {
     ),
 }
 """For each finalizer: the field that names the object for which it waits, and the group and the kind of that object."""
-_FREE_VOLUME = (
-    "set its policy to Retain, and then remove its metadata.finalizers. The object disappears, and the data stays. "
-    "The same command then creates it again, bound as before"
-)
-_FREE_CLAIM = (
-    "first set the policy of the volume {} to Retain, or its data may be deleted with the claim. Then stop the Pods that use the "
-    "claim, and run the same command again"
-)
 _DEEPEST_OWNER = 5
 
 
 def report_if_stuck(step: Step, living: Living) -> None:
-    """Give `step` a problem and a remedy, if its object in the cluster stays Terminating until a person acts."""
+    """Give `step` a problem if its object in the cluster stays Terminating until a person acts."""
     deletion = pending_deletion(step.living)
     for finalizer in deletion.finalizers if deletion is not None else ():
         if finalizer in _BOUND_TO:
-            user, remedy = _bound_object(step, living, *_BOUND_TO[finalizer]), _FREE_VOLUME
+            user = _bound_object(step, living, *_BOUND_TO[finalizer])
         elif finalizer == "kubernetes.io/pvc-protection":
-            user, remedy = _pod_of_claim(step, living), _FREE_CLAIM.format(text(step.living, "spec", "volumeName"))
+            user = _pod_of_claim(step.reference, step, living)
         else:
             continue
         if user is not None:
             step.problem = f"{STILL_THERE}, and {finalizer} keeps it as long as {user} exists"
-            step.cause, step.remedy = Cause.IN_USE, remedy
+            step.cause = Cause.IN_USE
 
 
 def _bound_object(step: Step, living: Living, field: str, group: str, kind: str) -> Reference | None:
     named = mapping(step.living, "spec", field)
     reference = Reference(group, kind, text(named, "namespace"), text(named, "name"))
     found = living.referred(reference)
-    is_bound = text(found, "metadata", "uid") == text(named, "uid")
-    return reference if is_bound and _stays(found, step, living) else None
+    if not found or text(found, "metadata", "uid") != text(named, "uid"):
+        return None
+    is_in_use = kind == "PersistentVolumeClaim" and _pod_of_claim(reference, step, living) is not None
+    return reference if is_in_use or _stays(found, step, living) else None
 
 
-def _pod_of_claim(step: Step, living: Living) -> Reference | None:
+def runs_on(pod: JsonObject, claim: str) -> bool:
+    """Whether a Pod keeps this claim of its namespace from being deleted. One without a node does not."""
+    claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in mappings(pod, "spec", "volumes"))
+    return claim in claims and bool(text(pod, "spec", "nodeName"))
+
+
+def _pod_of_claim(claim: Reference, step: Step, living: Living) -> Reference | None:
     with suppress(errors.ApiForbidden, TypeUnavailable):
-        for pod in living.of_kind("Pod", step.identity.namespace):
-            claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in mappings(pod, "spec", "volumes"))
-            if step.identity.name in claims and text(pod, "spec", "nodeName") and _stays(pod, step, living):
-                return Reference("", "Pod", step.identity.namespace, text(pod, "metadata", "name"))
+        for pod in living.of_kind("Pod", claim.namespace):
+            if runs_on(pod, claim.name) and _stays(pod, step, living):
+                return Reference("", "Pod", claim.namespace, text(pod, "metadata", "name"))
     return None
 
 

@@ -15,6 +15,7 @@ from backstay import errors
 from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.finalizers import is_terminating
 from backstay.kube.restore.backends import backend_remedy, failed_backend
 from backstay.kube.safe_access import mapping, mappings, text
 
@@ -42,9 +43,9 @@ def wait_until_gone(
     pause: Callable[[float], None] = time.sleep,
     now: Callable[[], float] = time.monotonic,
 ) -> None:
-    """Return when the namespace is gone. Raises `NAMESPACE_ENDING` if its conditions stay the same for `wait_seconds`."""
+    """Return when the namespace is gone or new. Raises `NAMESPACE_ENDING` if its conditions stay the same for `wait_seconds`."""
     moved, before = now(), None
-    while (namespace := api.get(f"/api/v1/namespaces/{name}")) is not None:
+    while is_terminating(namespace := api.get(f"/api/v1/namespaces/{name}")):
         conditions = [
             text(condition, "message")
             for condition in mappings(namespace, "status", "conditions")

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
 from backstay.durable import Disk, durable_file
 from backstay.durable.atomic_write import make_directories
 from backstay.durable.os_errors import translated
-from backstay.errors import BackstayError
+from backstay.errors import BackstayError, RestoreRefused
 from backstay.kube.crds import resources_of
 from backstay.kube.export.references import FIRST_NAMESPACE, Reference, needs
 from backstay.kube.keys import Layout
@@ -34,7 +35,11 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
     by_key: dict[bytes, JsonObject] = {}
     for reference, obj in (context | saved).items():
         resource = objects.resources.of_kind(reference.group, reference.kind)
-        assert resource is not None  # the plan has only types of the source, and types with a definition
+        if resource is None:  # of an aggregated API, in a namespace that is being deleted
+            raise RestoreRefused(
+                f"{reference} cannot be saved, because backstay does not know its type, so nothing was written",
+                next_step="remove its finalizer yourself, and run the same command again",
+            )
         by_key[layout.key(resource, reference.name, reference.namespace)] = obj
     with translated(file):
         make_directories(disk, file.parent, 0o700)
@@ -42,16 +47,20 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
         written.write([encode_excerpt(by_key)])
 
 
-def replaced_versions(directory: Path) -> set[tuple[str, str]]:
-    """The uid and the resourceVersion of each object in the readable undo files of `directory`. Their names are their times."""
-    found = set()
+def saved_objects(directory: Path) -> Iterator[tuple[Path, list[JsonObject]]]:
+    """The readable undo files of `directory` with their objects, newest first. Their names are their times."""
     with suppress(BackstayError, OSError, ValueError):
         for file in sorted(directory.glob("[0-9]*.db"), reverse=True):
             with open_direct(str(file)) as source:
                 saved = [json.loads(item.value) for item in source.items(Selection(b"/"))]
-            found |= {
-                (text(obj, "metadata", "uid"), text(obj, "metadata", "resourceVersion"))
-                for obj in saved
-                if text(obj, "kind") != "CustomResourceDefinition"  # it may be there only to explain another object
-            }
-    return found
+            yield file, saved
+
+
+def replaced_versions(directory: Path) -> set[tuple[str, str]]:
+    """The uid and the resourceVersion of each object in the undo files of `directory`."""
+    return {
+        (text(obj, "metadata", "uid"), text(obj, "metadata", "resourceVersion"))
+        for _, saved in saved_objects(directory)
+        for obj in saved
+        if text(obj, "kind") != "CustomResourceDefinition"  # it may be there only to explain another object
+    }

@@ -19,38 +19,18 @@ from backstay.kube.export.references import claims_of_replicas
 from backstay.kube.restore.conflicts import differences
 from backstay.kube.restore.executor import THREADS
 from backstay.kube.restore.live_objects import Living
-from backstay.kube.restore.object_writer import Refused, failure_of, is_denial
 from backstay.kube.restore.order import ADMISSION, rank
 from backstay.kube.restore.request_bodies import MANAGER, replacement
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
-from backstay.kube.restore.volumes import Data
+from backstay.kube.restore.write_failures import Refused, failure_of, is_denial
 from backstay.kube.safe_access import mappings, text
 from backstay.kube.values import JsonObject
 
-_DRY_RUN = f"?dryRun=All&fieldManager={MANAGER}"
+DRY_RUN = f"?dryRun=All&fieldManager={MANAGER}"
 _TRIES = 5
 _UNCHANGEABLE = re.compile(r"immutable|may not change|updates to .* are forbidden")
 """The server's words about fields that are fixed when the object is created."""
 _NO_RIGHT = re.compile(r"cannot update resource")
-_LOST_BY_DELETION = {
-    "persistentvolumeclaims": "the data on its volume, unless the reclaim policy is Retain; no backup of etcd has that data",
-    "persistentvolumes": "the data on the volume, unless the reclaim policy is Retain; no backup of etcd has that data",
-    "volumesnapshots.snapshot.storage.k8s.io": "its present snapshot on the storage, unless the deletionPolicy is Retain",
-    "services": "its present addresses, and its load balancer if it has one",
-    "customresourcedefinitions.apiextensions.k8s.io": "every object of this type, in all namespaces",
-    "namespaces": "every object in it",
-    "pods": "its running containers and their files",
-    "statefulsets.apps": "its running Pods, and its claims if their retention policy is Delete",
-    **dict.fromkeys(("deployments.apps", "daemonsets.apps", "replicasets.apps", "jobs.batch"), "its running Pods"),
-}
-
-
-def lost_by_deletion(step: Step) -> str:
-    """What deleting the cluster's object would cost, and whether a claim would get its old data for that."""
-    lost = _LOST_BY_DELETION.get(step.identity.group_resource, "its present contents, and the objects that it owns")
-    if step.prospect is None:
-        return lost
-    return f"{lost}. The restored claim {'' if step.prospect.data is Data.OLD else 'is '}{step.prospect}"
 
 
 class UpdateReview:
@@ -78,7 +58,7 @@ class UpdateReview:
         """With `changes_admission`, the plan may remove the webhook or the policy that objects to the update now."""
         living, endpoint = step.living or {}, self._living.endpoint(step)
         request = result = replacement(step.identity, step.body, living)
-        if step.action is Action.OVERWRITE and (claims := _deleted_claims(step, request)):
+        if step.action is Action.OVERWRITE and (claims := deleted_claims(step, request)):
             step.problem = step.refusal = f"with fewer replicas, Kubernetes deletes {', '.join(claims)} and the data"
             step.action, step.is_expected, step.cause = Action.CONFLICT, False, Cause.SCALE_DOWN
             step.fixed_fields = tuple(field for field in step.fields if field.path == "spec.replicas")
@@ -100,7 +80,7 @@ class UpdateReview:
     def _try_update(self, step: Step, endpoint: Endpoint) -> Answer:
         path, living = endpoint.path(step.identity.namespace, step.identity.name), step.living or {}
         for _ in range(_TRIES):
-            answer = self._api.call("PUT", path + _DRY_RUN, replacement(step.identity, step.body, living))
+            answer = self._api.call("PUT", path + DRY_RUN, replacement(step.identity, step.body, living))
             if answer.status != 409:
                 break
             with suppress(TypeUnavailable):
@@ -110,7 +90,7 @@ class UpdateReview:
     def _note_refusal(self, step: Step, endpoint: Endpoint, answer: Answer) -> None:
         """The server checks a new object before it finds that the name is taken. So `AlreadyExists` shows that it would take it."""
         step.needs_deletion = (not is_denial(answer) and _UNCHANGEABLE.search(answer.message) is not None) or (
-            self._api.call("POST", endpoint.path(step.identity.namespace) + _DRY_RUN, step.body).reason
+            self._api.call("POST", endpoint.path(step.identity.namespace) + DRY_RUN, step.body).reason
             == "AlreadyExists"
         )
         if step.action is Action.OVERWRITE and not step.needs_deletion:
@@ -126,7 +106,7 @@ class UpdateReview:
         return differences(step.identity, wanted, found, self._context, is_patched=is_patched)
 
 
-def _deleted_claims(step: Step, request: JsonObject) -> list[str]:
+def deleted_claims(step: Step, request: JsonObject) -> list[str]:
     """The claims that a StatefulSet loses by this update."""
     if text(request, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") != "Delete":
         return []

@@ -18,10 +18,11 @@ from backstay.kube.finalizers import pending_deletion
 from backstay.kube.restore.health import defect
 from backstay.kube.restore.links import link_patch
 from backstay.kube.restore.live_objects import Living
-from backstay.kube.restore.object_writer import WriteFailure, Writer
+from backstay.kube.restore.object_writer import Writer
 from backstay.kube.restore.planner import Planner
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
 from backstay.kube.restore.successors import absent
+from backstay.kube.restore.write_failures import WriteFailure
 from backstay.kube.safe_access import text
 
 PATIENCE_SECONDS = 10.0

@@ -58,10 +58,10 @@ class Fate(Enum):
 
     def __init__(self, data: Data, words: str) -> None:
         self.data = data
-        self._words = words
+        self.words = words
 
     def __str__(self) -> str:
-        return self._words if self.data is Data.OLD else f"{self.data.name}: {self._words}"
+        return self.words if self.data is Data.OLD else f"{self.data.name}: {self.words}"
 
 
 Find = Callable[[str], JsonObject | None]
@@ -176,11 +176,8 @@ def with_policy_retain(obj: JsonObject) -> JsonObject:
     return {**obj, "spec": {**mapping(obj, "spec"), field: "Retain"}}
 
 
-def freeing(obj: JsonObject, field: str = "claimRef") -> list[JsonObject]:
-    """A JSON patch that frees a volume from its deleted claim; empty for a free volume. Fails if another claim has the volume.
-
-    With another `field`, it frees a snapshot content.
-    """
+def freeing(obj: JsonObject, field: str) -> list[JsonObject]:
+    """A JSON patch that frees `obj` from the deleted object in `field`; empty if it is free. Fails if another one has it."""
     uid = text(obj, "spec", field, "uid")
     if not uid:
         return []

@@ -26,6 +26,7 @@ from backstay.resolve.kube_settings import KubeSettings
     backstay kube restore monday.db -n production
     backstay kube restore /mnt/backups deployment/web secret/web -n shop
     backstay kube restore /mnt/backups -n shop --overwrite configmap/settings --prune
+    backstay kube restore /mnt/backups -n shop --replace pvc/data-db-0
     backstay kube restore /mnt/backups -n shop --to-namespace shop-copy
     backstay kube restore monday.db -n shop --exclude cronjobs --patch no-replicas.yaml
     backstay kube restore monday.db -n shop --into-other-cluster --with-volumes
@@ -50,6 +51,12 @@ from backstay.resolve.kube_settings import KubeSettings
     help="Replace this object, or all objects of a TYPE, if they differ from the backup; may be repeated.",
 )
 @click.option(
+    "--replace",
+    multiple=True,
+    metavar="TYPE/NAME",
+    help="Remove this object if it is in the way: a new claim, a hanging deletion, an immutable field; may be repeated.",
+)
+@click.option(
     "--prune",
     is_flag=True,
     help="Delete the selected objects that the backup lacks; claims, volumes, namespaces and definitions only as TYPE/NAME.",
@@ -62,7 +69,9 @@ from backstay.resolve.kube_settings import KubeSettings
 )
 @click.option("--context", default="", metavar="NAME", help="The context in the kubeconfig.")
 @click.option(
-    "--wait", type=Duration(), default="5m", show_default=True, help="Give up after this time without progress."
+    "--wait",
+    type=Duration(),
+    help="Give up after this time without progress. Default: 5m, and 30s for another program's finalizer.",
 )
 @click.option(
     "--into-other-cluster",
@@ -86,6 +95,9 @@ def command(call: Call, *, kube: KubeSettings, **options: Any) -> int | None:
     with --overwrite. Objects that were added since are listed, also with the exit status 3; --prune deletes them. What is replaced
     or deleted is saved first, in the state directory.
 
+    Controllers may have put something in the way, such as an empty claim or a finalizer. A terminal asks whether to remove it.
+    --yes alone removes nothing, and prints the command with --replace. No volume is deleted.
+
     In a repository, the command reads the state before the latest deletion of objects that you ask for, or else before their
     latest change. It also searches the history of the running etcd, which it first saves as an extra backup.
     If that state passes over newer backups because of objects that you did not name, or if an object has several plausible
@@ -105,10 +117,9 @@ def command(call: Call, *, kube: KubeSettings, **options: Any) -> int | None:
         if call.dry_run:
             screens.show_plan(plan)
             return None if plan.is_complete and not (request.prune and plan.unlisted) else ExitStatus.WARNINGS
-        writes = bool(plan.attempted or plan.pruned)
-        if writes:
+        if plan.changes_cluster:
             screens.confirm(plan)
         job.carry_out(plan)
         screens.show_result(plan)
-        job.finish(plan, has_written=writes)
+        job.finish(plan)
     return None

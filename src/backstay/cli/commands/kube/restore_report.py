@@ -15,18 +15,27 @@ from backstay.cli.output.times import time_plain
 from backstay.kube.compare import MISSING, FieldChange
 from backstay.kube.disks import claim_named_by
 from backstay.kube.export import Left
+from backstay.kube.export.creators import controller_of
 from backstay.kube.gitops import gitops_tool
 from backstay.kube.history.whole_state import Gap
 from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.other_losses import summary
-from backstay.kube.restore.steps import Action, Addition, Cause, Outcome, Plan, Step
-from backstay.kube.restore.update_review import lost_by_deletion
-from backstay.kube.restore.volumes import Fate
+from backstay.kube.restore.steps import Action, Addition, Cause, Obstacle, ObstacleKind, Outcome, Plan, Step
+from backstay.kube.restore.volumes import Data, Fate
 from backstay.kube.safe_access import text
 from backstay.text.plural import counted, plural
 
 _MOST_NAMED, _MOST_LISTED = 10, 50
+_COST_OF_REPLACEMENT = {
+    "services": "it loses its present addresses, and its load balancer if it has one",
+    "pods": "its containers stop",
+    "jobs.batch": "it runs again",
+    **dict.fromkeys(
+        ("deployments.apps", "daemonsets.apps", "statefulsets.apps"),
+        "its Pods keep running, also those that the old selector does not match",
+    ),
+}
 _OLD_CLUSTER = "The old cluster must no longer use these disks: two clusters that write to one disk destroy its data."
 _UNRETAINED = (
     "In the old cluster, set the policy Retain in {} before you delete anything there: with the policy that the backup has, "
@@ -63,7 +72,10 @@ def plan_text(plan: Plan) -> str:
         kinds = Counter((step.identity.kind.lower(), step.identity.resource) for step in awaited)
         named = ", ".join(counted(count, *words) for words, count in kinds.items())
         lines.append(f"EXPECT  {named}: controllers create them, and the restore waits for them")
-    if held := [step for step in create if step.held]:
+    lines += _obstacles(plan, plan.removed, "REPLACE  each is saved first")
+    lines += _in_the_way(plan)
+    in_the_way = {obstacle.reference for obstacle in plan.obstacles}
+    if held := [step for step in create if step.held and step.reference not in in_the_way]:
         lines += [
             "",
             "BEING DELETED  Kubernetes cannot take a deletion back, so the restore waits until these are gone",
@@ -75,16 +87,20 @@ def plan_text(plan: Plan) -> str:
             "LATER  cannot be read now; created after the other objects, if missing",
             *_deferred_lines(deferred),
         ]
-    if conflicts := [step for step in plan.of(Action.CONFLICT) if not step.fixed_fields]:
+    if conflicts := [
+        step for step in plan.of(Action.CONFLICT) if not step.fixed_fields and step.reference not in in_the_way
+    ]:
         lines += ["", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME", *_differing(conflicts)]
-    if fixed := [step for step in plan.steps if step.fixed_fields]:
+    if fixed := [
+        step for step in plan.steps if step.fixed_fields and not (step.prospect and step.reference in in_the_way)
+    ]:
         lines += ["", "CONFLICT  no update can take these fields back; backup -> now"]
         lines += [*(line for step in fixed[:_MOST_NAMED] for line in _fixed_lines(step)), *_more(fixed)]
     if staying := [addition for addition in plan.added if not addition.is_pruned]:
         lines += ["", "ADDED  since the backup; only --prune deletes such objects", *_addition_lines(staying)]
     if doubted := [_title(step) for step in plan.steps if step.is_in_doubt]:
         lines += ["", f"EARLIER  {_named(doubted)}: changed or added just before this state, which is not undone"]
-    if volumes := [*_volumes(plan.steps), *_reservations(plan)]:
+    if volumes := [*_volumes(plan.steps), *_reservations(plan), *_other_volumes(plan)]:
         lines += ["", "VOLUMES", *volumes]
     if plan.takes_over_disks:
         lines.append(f"  {_OLD_CLUSTER}")
@@ -120,19 +136,23 @@ def plan_text(plan: Plan) -> str:
 def question(plan: Plan) -> str:
     """What a person must confirm."""
     deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
-    asked = f"Restore {counted(len(plan.attempted), 'object')}{deletion}?"
+    removal = f", and remove {len(plan.removed)} in their way" if plan.removed else ""
+    retention = f", and retain {counted(len(plan.retained), 'volume')}" if plan.retained else ""
+    asked = f"Restore {counted(len(plan.attempted), 'object')}{removal}{retention}{deletion}?"
     takeover = ["The old cluster must no longer use the disks."] if plan.takes_over_disks else []
     return " ".join([*takeover, *_unretained(plan), asked])
 
 
 def needs_second_command(plan: Plan) -> bool:
     """Whether the plan advises a person to do something, and then to repeat the command."""
-    return not plan.is_complete or any(step.fate is Fate.ELSEWHERE or step.remedy for step in plan.steps)
+    return not plan.is_complete or any(
+        step.fate is Fate.ELSEWHERE or (step.remedy and not _is_routine(step)) for step in plan.steps
+    )
 
 
 def result_text(plan: Plan) -> str:
     """The number of restored objects, then every object that is missing, does not work, differs or contains an old uid."""
-    outcomes = Counter(step.outcome for step in plan.steps)
+    outcomes = Counter(step.outcome for step in plan.steps if step.problem or not _is_routine(step))
     added = _added_result(plan)
     whole = sum(step.is_as_in_source for step in plan.steps)
     done = [written for written in plan.writing if written.is_done]
@@ -160,7 +180,11 @@ def result_text(plan: Plan) -> str:
             for reference in step.former_uids
             if uids.get(reference)
         ]
-    return "\n".join([*lines, *added, *_unretained(plan), *_omissions(plan), *_new_addresses(plan)])
+    lines += [*added, *_in_the_way(plan)]
+    if volumes := list(_other_volumes(plan)):
+        swapped = (step for step in done if step.obstacle is not None and step.has_old_data and not step.problem)
+        lines += ["", "VOLUMES", *_volumes(swapped), *volumes]
+    return "\n".join([*lines, *_unretained(plan), *_omissions(plan), *_new_addresses(plan)])
 
 
 def other_losses_text(plan: Plan) -> str:
@@ -197,7 +221,8 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
     """What a person must know about other tools, and about a copy."""
     yield from plan.warnings
     yield from plan.helm_advice
-    replaced: list[Step | Addition] = [*plan.of(Action.OVERWRITE), *plan.pruned]
+    replaced: list[Step | Addition | Obstacle] = [*plan.of(Action.OVERWRITE), *plan.pruned]
+    replaced += [obstacle for obstacle in plan.removed if obstacle.kind is ObstacleKind.FIXED_FIELD]
     for tool in sorted({gitops_tool(entry.living) for entry in replaced} - {""}):
         names = _named(_title(entry) for entry in replaced if gitops_tool(entry.living) == tool)
         yield f"{tool} manages {names}, and may undo the restore: revert the change in git, or suspend the synchronization"
@@ -234,6 +259,29 @@ def added_plain(plan: Plan) -> list[Plain]:
         }
         for addition in plan.added
     ]
+
+
+def obstacles_plain(plan: Plan) -> list[Plain]:
+    """The objects in the way as data."""
+    return [
+        {
+            "action": "replace" if obstacle.is_allowed else "keep",
+            "resource": obstacle.identity.group_resource,
+            "namespace": obstacle.identity.namespace,
+            "name": obstacle.identity.name,
+            "reason": obstacle.kind.value,
+            "why": obstacle.why,
+            "pods": [text(pod, "metadata", "name") for pod in obstacle.pods],
+            "displacedVolume": obstacle.displaced_volume,
+            "gone": obstacle.is_gone,
+        }
+        for obstacle in plan.obstacles
+    ]
+
+
+def displacement_text(volume: str) -> str:
+    """What a person must know about the volume of a replaced claim."""
+    return printable(f"the displaced volume {volume} is kept with the policy Retain, and may hold newer data")
 
 
 def lacks_plain(plan: Plan) -> list[Plain]:
@@ -333,10 +381,60 @@ def _fixed_lines(step: Step) -> Iterator[str]:
     yield from field_lines(_shown(step, step.fixed_fields))
     if step.refusal:
         yield f"    {printable(step.refusal.partition(chr(10))[0])}"
-    if step.needs_deletion:
-        yield f"    To restore it, you must delete it first. You then lose {lost_by_deletion(step)}."
-    elif step.cause is not Cause.SCALE_DOWN:
+    if step.remedy and step.prospect is None:
+        yield f"    {printable(step.remedy)}"
+    elif not step.needs_deletion and step.cause is not Cause.SCALE_DOWN:
         yield "    The cluster does not accept the values of the backup."
+
+
+def _in_the_way(plan: Plan) -> Iterator[str]:
+    staying = [obstacle for obstacle in plan.obstacles if not obstacle.is_allowed and not obstacle.is_gone]
+    return _obstacles(plan, staying, "IN THE WAY  only --replace takes these steps")
+
+
+def _obstacles(plan: Plan, obstacles: Sequence[Obstacle], heading: str) -> Iterator[str]:
+    """All are listed, because a person decides about each."""
+    restored = {step.reference for step in plan.steps if step.is_expected or step.problem}
+    if obstacles:
+        yield from ("", heading)
+    for obstacle in obstacles:
+        yield f"  {_title(obstacle)}  {printable(obstacle.why)}"
+        if obstacle.caution:
+            yield f"    first {printable(obstacle.caution)}"
+        is_left = obstacle.container is not None and obstacle.reference not in restored
+        yield f"    {printable(_removal_text(obstacle))}" + "; this restore does not bring the object back" * is_left
+
+
+def _removal_text(obstacle: Obstacle) -> str:
+    match obstacle.kind:
+        case ObstacleKind.NEW_CLAIM:
+            pods = [
+                text(pod, "metadata", "name") + ("" if controller_of(pod) else " (no controller creates it again)")
+                for pod in obstacle.pods
+            ]
+            return "delete the claim" + (f", and the Pods that use it: {', '.join(pods)}" if pods else "")
+        case ObstacleKind.FINALIZER:
+            return "remove the finalizer, so that this cleanup is skipped"
+        case ObstacleKind.IN_USE:
+            return "keep its data with the policy Retain, remove its finalizers, and create it again; no Pod is stopped"
+        case ObstacleKind.FIXED_FIELD:
+            cost = _COST_OF_REPLACEMENT.get(obstacle.identity.group_resource, "what it owns stays")
+            return f"delete it, and create it again; {cost}"
+
+
+def _other_volumes(plan: Plan) -> Iterator[str]:
+    """The volumes that are retained or displaced, and the old ones of claims that keep a new volume."""
+    if plan.retained:
+        yield f"  {_named(plan.retained)}: set to the policy Retain, to outlive the deleted claim"
+    for obstacle in plan.removed:
+        if obstacle.displaced_volume:
+            claim = printable(f"{obstacle.identity.namespace}/{obstacle.identity.name}")
+            yield f"  {claim}: {displacement_text(obstacle.displaced_volume)}"
+    for step in plan.steps:
+        if step.prospect is not None:
+            old = f"with --replace, it {step.prospect}" if step.prospect.data is Data.OLD else step.prospect.words
+            yield printable(f"  {step.identity.namespace}/{step.identity.name}: does not have its old data; {old}")
+            yield from [printable(f"  {step.remedy}")] if step.remedy else []
 
 
 def _deferred_lines(steps: Sequence[Step]) -> Iterator[str]:
@@ -368,7 +466,7 @@ def _unlisted(items: Sequence[object]) -> Iterator[str]:
 
 def _omissions(plan: Plan) -> Iterator[str]:
     """The objects that stay missing on purpose or may be missing, and those that the restored objects lack."""
-    if left := [step for step in reversed(plan.steps) if step.is_left_out]:  # owners first
+    if left := [step for step in reversed(plan.steps) if step.is_left_out and not _is_routine(step)]:  # owners first
         yield from ("", "LEFT OUT", *_by_reason(left, lambda step: step.why))
     if unseen := [_title(step) for step in plan.steps if step.is_unseen and not step.problem]:
         yield from ("", f"UNKNOWN  {_named(unseen)}: not restored, and cannot be read in the cluster")
@@ -378,6 +476,11 @@ def _omissions(plan: Plan) -> Iterator[str]:
         yield printable(f"  {lack.user} lacks {lack.reference}: {lack.why}")
         yield from [printable(f"    {lack.remedy}")] if lack.remedy else []
     yield from _unlisted(plan.lacks)
+
+
+def _is_routine(step: Step) -> bool:
+    """Whether the object has gone with its Pod, and has held no data."""
+    return step.left is Left.OF_POD and step.identity.kind not in STORAGE
 
 
 def _by_reason(steps: Sequence[Step], reason: Callable[[Step], str]) -> Iterator[str]:
@@ -421,7 +524,7 @@ def _reservations(plan: Plan) -> Iterator[str]:
             yield printable(f"  {_title(step)}: reserved for the claim {'/'.join(claim)}")
 
 
-def _title(step: Step | Addition) -> str:
+def _title(step: Step | Addition | Obstacle) -> str:
     """The name of an object, with its namespace if it has one: `configmaps/app -n shop`, `namespaces/shop`."""
     namespace_flag = f" -n {step.identity.namespace}" if step.identity.namespace else ""
     return printable(f"{step.identity.group_resource}/{step.identity.name}{namespace_flag}")

@@ -39,21 +39,30 @@ class Screens:
     def show_plan(self, plan: Plan) -> None:
         """Print the result of a dry run."""
         reminder = self._job.state.reminder
-        ending = f"\n\n{reminder}" if reminder and report.needs_second_command(plan) else ""
+        ending = f"\n\n{reminder}" if reminder and report.needs_second_command(plan) and not plan.next_command else ""
         self._call.show(
             self._plain(plan, is_verified=False),
-            lambda: wrapped_lines(f"{self._heading()}\n\n{report.plan_text(plan)}{ending}"),
+            lambda: wrapped_lines(f"{self._heading()}\n\n{report.plan_text(plan)}{ending}") + _next_command(plan),
         )
 
     def confirm(self, plan: Plan) -> None:
         """Print the plan, and ask. Raises `INTERRUPTED` unless the answer is yes."""
-        show_text(lambda: wrapped_lines(f"{report.plan_text(plan)}\n\n{self._heading()}"), err=True)
+        show_text(
+            lambda: (
+                wrapped_lines(report.plan_text(plan)) + _next_command(plan) + wrapped_lines(f"\n\n{self._heading()}")
+            ),
+            err=True,
+        )
         self._call.confirm(wrapped_lines(report.question(plan)))
 
     def show_result(self, plan: Plan) -> None:
         """Print what has happened, what is still missing, and the way back."""
         undo = self._job.undo_command
         way_back = f"\n\nTo put back what was replaced or deleted:\n  {undo}" if undo else ""
+        for earlier in self._job.earlier_undos:
+            volumes = "".join(f"  {report.displacement_text(volume)}\n" for volume in earlier.volumes)
+            way_back += wrapped_lines(f"\n\nAn earlier run has replaced objects.\n{volumes}To put them back:")
+            way_back += f"\n  {earlier.command}"
         self._call.show(
             self._plain(plan, is_verified=True),
             lambda: wrapped_lines(report.result_text(plan)) + report.other_losses_text(plan) + way_back,
@@ -74,7 +83,15 @@ class Screens:
             "gap": report.gap_plain(job.choice.gap, self._call.now()),
             "undo": job.undo_command,
             "objects": report.plan_plain(plan, is_verified=is_verified),
+            "earlierUndo": [earlier.command for earlier in job.earlier_undos],
+            "inTheWay": report.obstacles_plain(plan),
+            "retainedVolumes": [*plan.retained],
+            "replaceCommand": plan.next_command,
             "added": report.added_plain(plan),
             "lacks": report.lacks_plain(plan),
             "stillMissing": report.other_losses_plain(plan),
         }
+
+
+def _next_command(plan: Plan) -> str:
+    return f"\n\nTo save and replace what is in the way:\n  {plan.next_command}" if plan.next_command else ""

@@ -1,0 +1,187 @@
+"""Finds the objects that are in the way of a plan, and the volumes that a deletion in progress would destroy. Changes nothing.
+
+After an accident, controllers create empty replacements, and hold objects in Terminating. `removal` clears them away.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from backstay import errors
+from backstay.kube.api_server import ApiServer, Endpoint, Served
+from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.disks import loses_data
+from backstay.kube.excluded import Excluded
+from backstay.kube.export.creators import Creator
+from backstay.kube.export.exclusions import is_record
+from backstay.kube.export.references import CONTAINERS, Reference, storage_of
+from backstay.kube.finalizers import PendingDeletion, foreign_finalizers, is_terminating
+from backstay.kube.restore.additions import HOLD_DATA
+from backstay.kube.restore.live_objects import Living, identity_of
+from backstay.kube.restore.service_addresses import Addresses
+from backstay.kube.restore.steps import Action, Cause, Obstacle, ObstacleKind, Plan, Step
+from backstay.kube.restore.stuck_deletions import runs_on
+from backstay.kube.restore.update_review import DRY_RUN, deleted_claims
+from backstay.kube.restore.volumes import Volumes, with_policy_retain
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import JsonObject
+
+_CLAIM = "PersistentVolumeClaim"
+
+
+class ObstacleSearch:
+    """Searches the cluster as it is now."""
+
+    def __init__(self, api: ApiServer, served: Served, living: Living, excluded: Excluded) -> None:
+        self._api = api
+        self._served = served
+        self._living = living
+        self._excluded = excluded
+
+    def find(self, plan: Plan) -> list[Obstacle]:
+        """The obstacles of `plan`. A step whose object must not be replaced gets the reason as its `remedy`."""
+        found = [obstacle for step in plan.steps if (obstacle := self._of_step(step))]
+        for step in plan.of(Action.CREATE):
+            if step.identity.kind in CONTAINERS and is_terminating(step.living):
+                found += self._inside(step)
+        return list({obstacle.reference: obstacle for obstacle in found}.values())
+
+    def volumes_at_risk(self, plan: Plan, volumes: Volumes) -> dict[Reference, JsonObject]:
+        """The volumes that the storage deletes when the deletion of a claim of `plan` ends, each with the policy Retain."""
+        found = {}
+        for step in plan.steps:
+            if step.identity.kind != _CLAIM or not step.was_missing or step.creator is not Creator.NOBODY:
+                continue
+            claim = self._living.referred(step.reference) or {}
+            for reference in storage_of(step.identity, claim):
+                volume = self._living.referred(reference)
+                if volume is None and is_terminating(claim) and (stored := volumes.stored(reference.name)):
+                    # Only the object is gone: while its claim exists, nobody has told the storage to delete the disk.
+                    deletion = {"deletionTimestamp": text(claim, "metadata", "deletionTimestamp"), "finalizers": []}
+                    volume = {**stored, "metadata": {**stored["metadata"], **deletion}}
+                is_bound = text(volume, "spec", "claimRef", "uid") == text(claim, "metadata", "uid")
+                if volume and is_bound and loses_data(volume):
+                    found[reference] = with_policy_retain(volume)
+        return found
+
+    def volumes_behind(self, obstacles: Sequence[Obstacle]) -> Iterator[str]:
+        """The volumes that the storage would delete once `obstacles` no longer hold their namespaces, selected or not."""
+        namespaces = {obstacle.identity.namespace for obstacle in obstacles if obstacle.holds_namespace}
+        for claim in (claim for namespace in namespaces for claim in self._living.of_kind(_CLAIM, namespace)):
+            name = text(claim, "spec", "volumeName")
+            if name and loses_data(self._living.referred(Reference("", "PersistentVolume", "", name))):
+                yield name
+
+    def _of_step(self, step: Step) -> Obstacle | None:
+        differs = step.action in (Action.CONFLICT, Action.OVERWRITE) and bool(step.living)
+        if step.identity.kind == _CLAIM and (differs or step.cause is Cause.IN_USE):
+            return self._of_claim(step)
+        if step.cause is Cause.IN_USE:
+            return self._obstacle(step, ObstacleKind.IN_USE, "it is deleted, and still in use")
+        if step.action is Action.CREATE and is_terminating(step.living) and foreign_finalizers(step.living):
+            return self._obstacle(step, ObstacleKind.FINALIZER, _held_by(step.living))
+        return self._of_fixed_field(step) if differs and step.needs_deletion else None
+
+    def _of_claim(self, step: Step) -> Obstacle | None:
+        old, present = (text(claim, "spec", "volumeName") for claim in (step.body, step.living))
+        if old == present and step.cause is Cause.IN_USE:
+            return self._obstacle(step, ObstacleKind.IN_USE, "it is deleted, and still in use")
+        if not old or old == present:
+            if not step.remedy and (step.needs_deletion or step.cause is Cause.IN_USE):
+                step.remedy = "a claim is replaced only to get its old volume back, so this one stays as it is"
+            return None
+        if step.action is Action.OVERWRITE and not step.fixed_fields:
+            return None  # it is not bound yet, so the update gives it the old volume
+        obstacle = self._obstacle(step, ObstacleKind.NEW_CLAIM, "it does not have its old volume")
+        obstacle.displaced_volume = present
+        with suppress(errors.ApiForbidden, TypeUnavailable):  # `access_review` reports missing rights
+            pods = self._living.of_kind("Pod", step.identity.namespace)
+            obstacle.pods = tuple({"apiVersion": "v1", **pod} for pod in pods if runs_on(pod, step.identity.name))
+        return obstacle
+
+    def _of_fixed_field(self, step: Step) -> Obstacle | None:
+        why = f"no update can change {step.fixed_fields[0].path}"
+        if reason := self._why_irreplaceable(step):
+            step.remedy = f"{why}, and the object is not replaced, because {reason}"
+            return None
+        obstacle = self._obstacle(step, ObstacleKind.FIXED_FIELD, why)
+        if step.stops_replicas:
+            obstacle.caution = "check that its newer replicas may be stopped"
+        return obstacle
+
+    def _why_irreplaceable(self, step: Step) -> str:
+        if step.identity.kind in (*HOLD_DATA, "Node"):
+            return "data or other objects would be deleted with it"
+        if claims := deleted_claims(step, step.body):
+            return f"with fewer replicas, Kubernetes would delete {', '.join(claims)}"
+        endpoint = self._endpoint(step)
+        if step.identity.group_resource == "services":
+            uid = text(step.living, "metadata", "uid")
+            with suppress(errors.ApiForbidden, TypeUnavailable):  # the plan of the replacement reports that
+                others = (obj for obj in self._living.all(endpoint, "Service") if text(obj, "metadata", "uid") != uid)
+                if taken := Addresses(others).taken(step.stored):
+                    return str(taken[0])
+        # The server checks a new object before it finds that the name, an address or the quota is taken.
+        answer = self._api.call("POST", endpoint.path(step.identity.namespace) + DRY_RUN, step.body)
+        is_taken = any(words in answer.message for words in ("already allocated", "exceeded quota"))
+        is_accepted = answer.is_success or answer.reason == "AlreadyExists" or is_taken
+        return "" if is_accepted else f"it could not be created again: {answer.message}"
+
+    def _obstacle(self, step: Step, kind: ObstacleKind, why: str) -> Obstacle:
+        identity = step.identity
+        living = step.living or {}
+        path = self._endpoint(step).path(identity.namespace, identity.name)
+        obstacle = Obstacle(kind=kind, identity=identity, living=living, path=path, why=why)
+        if not is_terminating(living) and (finalizers := foreign_finalizers(living)):
+            obstacle.caution = (
+                f"stop the controller of {', '.join(finalizers)}, which may delete what the object stands for"
+            )
+        return obstacle
+
+    def _endpoint(self, step: Step) -> Endpoint:
+        endpoint = self._living.endpoint(step)
+        assert endpoint is not None  # the object was read there
+        return endpoint
+
+    def _inside(self, container: Step) -> Iterator[Obstacle]:
+        """The objects whose finalizers hold a namespace or a definition, also those that Kubernetes has not marked yet."""
+        namespace = container.identity.name if container.identity.kind == "Namespace" else ""
+        for kind, endpoint in self._types_in(container):
+            with suppress(errors.ApiForbidden, TypeUnavailable):  # the wait for the container reports what remains
+                for obj in filter(foreign_finalizers, self._api.collection(endpoint.path(namespace))):
+                    identity = identity_of(kind, endpoint, obj)
+                    if not self._excluded.has(identity):
+                        yield Obstacle(
+                            kind=ObstacleKind.FINALIZER,
+                            identity=identity,
+                            living={"apiVersion": endpoint.api_version, "kind": kind, **obj},
+                            path=endpoint.path(identity.namespace, identity.name),
+                            why=_held_by(obj),
+                            container=container.identity,
+                        )
+
+    def _types_in(self, container: Step) -> Iterator[tuple[str, Endpoint]]:
+        spec = mapping(container.living, "spec")
+        if container.identity.kind != "Namespace":
+            kind = text(spec, "names", "kind")
+            if endpoint := self._served.in_any_version(text(spec, "group"), kind):
+                yield kind, endpoint
+            return
+        for group in self._served.groups():
+            with suppress(errors.ApiForbidden, TypeUnavailable):
+                for kind, endpoint in self._served.stored_types(group):
+                    if endpoint.namespaced and not is_record(group, endpoint.resource):
+                        yield kind, endpoint
+
+
+def after_removal(obstacle: Obstacle) -> JsonObject | None:
+    """What the plan must assume in the place of an obstacle. A missing volume would look as if its disk were deleted."""
+    if obstacle.identity.kind not in ("PersistentVolume", *CONTAINERS):
+        return None
+    released = {**obstacle.living, "metadata": {**obstacle.living["metadata"], "finalizers": []}}
+    return released if obstacle.identity.kind in CONTAINERS else with_policy_retain(released)
+
+
+def _held_by(obj: JsonObject | None) -> str:
+    return str(PendingDeletion(since="", finalizers=foreign_finalizers(obj)))

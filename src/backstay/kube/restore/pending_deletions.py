@@ -1,0 +1,109 @@
+"""Deals with the deletions that are in progress, before a restore writes: saves their volumes, and ends them or waits for them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from backstay import errors
+from backstay.errors.suggest import Command, advice
+from backstay.kube.api_server import ApiServer, Served
+from backstay.kube.api_server.client import ONLY_METADATA, TypeUnavailable
+from backstay.kube.export.exclusions import is_record
+from backstay.kube.export.references import CONTAINERS
+from backstay.kube.finalizers import foreign_finalizers
+from backstay.kube.restore.backends import Backend, failed_backend
+from backstay.kube.restore.blocked_steps import hold_back_for_finalizers
+from backstay.kube.restore.remedies import by_replacing, name_of
+from backstay.kube.restore.removal import Remover
+from backstay.kube.restore.steps import Obstacle, ObstacleKind, Plan
+from backstay.kube.restore.terminating_namespaces import wait_until_gone
+from backstay.kube.restore.volume_writes import retain_volume
+from backstay.kube.restore.write_failures import WriteFailure
+from backstay.kube.safe_access import mappings, text
+
+_MOST_NAMED = 5
+
+
+def retain_volumes(api: ApiServer, names: Iterable[str], again: Command) -> None:
+    """Retain as many as possible. Raises `RestoreIncomplete` if one fails, because the plan has promised its data."""
+    if failures := list(_retain_each(api, names)):
+        raise errors.RestoreIncomplete(
+            "a volume could not be saved from the deletion of its claim, so nothing was restored",
+            why="\n".join(failures[:_MOST_NAMED]),
+            next_step=advice("restore what is left with `{}`", again),
+        )
+
+
+def end_deletions(api: ApiServer, served: Served, plan: Plan, *, wait_seconds: float, finalizer_seconds: float) -> None:
+    """Remove the allowed finalizers, and wait for the others. Raises `RestoreIncomplete` and `NamespaceEnding`."""
+    held = [obstacle for obstacle in plan.obstacles if obstacle.kind is ObstacleKind.FINALIZER]
+    allowed = [obstacle for obstacle in held if obstacle.is_allowed]
+    owners = _with_dependents(api, served, allowed)
+    for obstacle in allowed:
+        _release(api, obstacle, has_dependents=obstacle in owners)
+    staying = Remover(api).await_controllers(held, finalizer_seconds)
+    for name in plan.ending_namespaces:
+        if inside := [one for one in staying if (one.identity.namespace or one.identity.name) == name]:
+            names = (
+                f"{name_of(one.identity)} ({', '.join(foreign_finalizers(one.living))})" for one in inside[:_MOST_NAMED]
+            )
+            raise errors.NamespaceEnding(
+                f"the namespace {name} is still being deleted",
+                why=f"finalizers keep these objects: {', '.join(names)}",
+                next_step=by_replacing(plan),
+            )
+        wait_until_gone(api, served, name, wait_seconds)
+    if staying:
+        hold_back_for_finalizers(plan, staying)
+
+
+def _retain_each(api: ApiServer, names: Iterable[str]) -> Iterator[str]:
+    for name in names:
+        try:
+            if not retain_volume(api, name):
+                yield f"{name}: the storage was told to delete it after the plan was made"
+        except (WriteFailure, TypeUnavailable) as failure:
+            yield f"{name}: {failure}"
+
+
+def _with_dependents(api: ApiServer, served: Served, obstacles: Sequence[Obstacle]) -> list[Obstacle]:
+    """Those whose end may make the garbage collector delete other objects. If a type cannot be listed, any of them may."""
+    candidates = [one for one in obstacles if not one.holds_namespace and one.identity.kind not in CONTAINERS]
+    if not candidates:
+        return []
+    namespaces = {one.identity.namespace for one in candidates}
+    try:
+        uids = set(_owner_uids(api, served, namespaces.pop() if len(namespaces) == 1 else ""))
+    except (errors.ApiForbidden, TypeUnavailable):
+        return candidates
+    return [one for one in candidates if text(one.living, "metadata", "uid") in uids]
+
+
+def _owner_uids(api: ApiServer, served: Served, namespace: str) -> Iterator[str]:
+    for endpoint in (endpoint for group in served.groups() for _, endpoint in served.stored_types(group)):
+        if (endpoint.namespaced or not namespace) and not is_record(endpoint.group, endpoint.resource):
+            for obj in api.collection(endpoint.path(namespace), accept=ONLY_METADATA):
+                yield from (text(owner, "uid") for owner in mappings(obj, "metadata", "ownerReferences"))
+
+
+def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> None:
+    try:
+        Remover(api).release(obstacle, has_dependents=has_dependents)
+    except (WriteFailure, TypeUnavailable) as failure:
+        said = failure.why if isinstance(failure, TypeUnavailable) else str(failure)
+        backend = failed_backend(api, said)
+        raise errors.RestoreIncomplete(
+            f"the finalizer of {obstacle.reference} cannot be removed",
+            why=said,
+            next_step=_without(backend) if backend is not None else "",
+        ) from failure
+
+
+def _without(backend: Backend) -> str:
+    """The server of a webhook is often the very controller whose cleanup must not run."""
+    return advice(
+        "{} does not answer, and starting its server may start the finalizer's cleanup. Instead, {}. Then run the same "
+        "command again",
+        backend.title,
+        backend.last_resort,
+    )

@@ -1,0 +1,61 @@
+"""What the source means for an object that a kubelet or Helm has created again. A restore keeps what they have given it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backstay.kube.compare import MISSING, FieldChange
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import Identity, JsonObject
+
+_HELM_MARKS = {
+    "annotations": ("helm.sh/resource-policy", "meta.helm.sh/release-name", "meta.helm.sh/release-namespace"),
+    "labels": ("app.kubernetes.io/managed-by",),
+}
+_TAINTS_OF_KUBERNETES = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
+
+
+def with_helm_marks(stored: JsonObject, living: JsonObject) -> JsonObject:
+    """`stored` with the marks of Helm that only `living` has. Without its `keep` policy, the next uninstall would delete it."""
+    if mapping(living, "metadata", "annotations").keys().isdisjoint(_HELM_MARKS["annotations"]):
+        return stored
+    metadata = dict(mapping(stored, "metadata"))
+    for part, names in _HELM_MARKS.items():
+        if marks := {name: value for name, value in mapping(living, "metadata", part).items() if name in names}:
+            metadata[part] = marks | mapping(metadata, part)
+    return {**stored, "metadata": metadata}
+
+
+def is_extended_definition(identity: Identity, fields: Sequence[FieldChange]) -> bool:
+    """Whether a definition that differs in `fields` has all that the source has."""
+    return identity.kind == "CustomResourceDefinition" and all(field.before is MISSING for field in fields)
+
+
+def registered_node(stored: JsonObject, living: JsonObject) -> JsonObject:
+    """The present Node with the labels, taints and people's annotations of `stored`. Its addresses and state stay its own."""
+    metadata = dict(mapping(stored, "metadata"))
+    of_kubelet = {
+        name: value for name, value in mapping(living, "metadata", "labels").items() if "kubernetes.io/" in name
+    }
+    wanted = {"labels": mapping(metadata, "labels") | of_kubelet, "annotations": _annotations_of_people(stored)}
+    for part, marks in wanted.items():
+        metadata[part] = mapping(living, "metadata", part) | marks
+    chosen = [
+        taint
+        for taint in mappings(stored, "spec", "taints")
+        if not text(taint, "key").startswith(_TAINTS_OF_KUBERNETES)
+    ]
+    taints = {
+        (text(taint, "key"), text(taint, "effect")): taint for taint in (*mappings(living, "spec", "taints"), *chosen)
+    }
+    spec = mapping(living, "spec") | ({"taints": list(taints.values())} if taints else {})
+    return {**stored, "metadata": {name: value for name, value in metadata.items() if value != {}}, "spec": spec}
+
+
+def _annotations_of_people(node: JsonObject) -> JsonObject:
+    """Those that kubectl has written. The others describe the former registration, such as the address of a tunnel."""
+    entries = (
+        entry for entry in mappings(node, "metadata", "managedFields") if text(entry, "manager").startswith("kubectl")
+    )
+    fields = {field for entry in entries for field in mapping(entry, "fieldsV1", "f:metadata", "f:annotations")}
+    return {name: value for name, value in mapping(node, "metadata", "annotations").items() if f"f:{name}" in fields}

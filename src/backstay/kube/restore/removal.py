@@ -1,0 +1,185 @@
+"""Removes the obstacles that the user has allowed. `undo_file` has saved them.
+
+    a new claim       retain its volume, reserve the old one, delete the claim, and then the Pods that run on it
+    a finalizer       orphan the dependents, and remove the finalizer
+    storage in use    retain the data, and remove the finalizers; the Pods keep running
+    a fixed field     delete the object without its dependents
+
+No volume is deleted, and no workload is scaled. Each request names the version that was checked, so it cannot hit a successor.
+After a kill, the next plan finds the same obstacle, or a missing object.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+
+from backstay.kube.api_server import ApiServer
+from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.export import ExportContext
+from backstay.kube.export.creators import controller_of
+from backstay.kube.export.drift import written_fields
+from backstay.kube.finalizers import finalizers_of, foreign_finalizers, is_terminating, pending_deletion
+from backstay.kube.restore.conflicts import CHANGED_SINCE_PLAN, STILL_THERE
+from backstay.kube.restore.steps import Cause, Obstacle, ObstacleKind
+from backstay.kube.restore.stuck_deletions import runs_on
+from backstay.kube.restore.volume_writes import patch_version, reserve_volume, retain_volume
+from backstay.kube.restore.volumes import deletes_data, with_policy_retain
+from backstay.kube.restore.write_failures import NotYet, Refused, failure_of
+from backstay.kube.safe_access import text
+from backstay.kube.values import JsonObject
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import poll
+
+_TRIES = 8
+_VANISH_SECONDS = 3.0
+_BUSY = "other clients keep changing it"
+
+
+class Remover:
+    """Its methods raise `NotYet`, `Refused` and `TypeUnavailable`, and may be repeated."""
+
+    def __init__(self, api: ApiServer) -> None:
+        self._api = api
+        self._deleted_claims: set[Obstacle] = set()
+        self._renewals = Counter[Obstacle]()
+
+    def remove(self, obstacle: Obstacle, old_volume: str) -> None:
+        """Return when the object of the source can be written. `old_volume` is the volume that a claim must get."""
+        if obstacle.kind is ObstacleKind.NEW_CLAIM:
+            if not self._displace(obstacle, old_volume):
+                return
+        elif obstacle.kind is ObstacleKind.FIXED_FIELD:
+            self._delete(obstacle)
+        else:
+            self.release(obstacle)
+        # The sooner the object is created, the less likely is a controller to be first.
+        for _ in poll(SystemClock(), timeout=_VANISH_SECONDS, interval=0.05):
+            if (found := self._read(obstacle)) is None:
+                return
+        raise NotYet(f"{STILL_THERE}; {pending_deletion(found)}", Cause.DELETION)
+
+    def renew(self, obstacle: Obstacle, successor: JsonObject) -> bool:
+        """Take `successor` for the obstacle, if a controller has only created the saved object again. Returns whether it has."""
+        self._renewals[obstacle] += 1
+        if obstacle.kind is not ObstacleKind.FIXED_FIELD or self._renewals[obstacle] > _TRIES:
+            return False
+        if _differs(obstacle, successor):
+            return False
+        obstacle.living = successor
+        return True
+
+    def release(self, obstacle: Obstacle, *, has_dependents: bool = False) -> None:
+        """Let the deletion of an object end without the cleanup of its finalizers."""
+        for _ in range(_TRIES):
+            if (found := self._read(obstacle)) is None:
+                return
+            removed = finalizers_of(found) if obstacle.kind is ObstacleKind.IN_USE else foreign_finalizers(found)
+            if is_terminating(found) and not removed:
+                return
+            self._retain_data(obstacle, found)
+            if not is_terminating(found):
+                self._delete(
+                    obstacle
+                )  # its container is being deleted, and its controller would add the finalizer again
+            elif has_dependents and "orphan" not in finalizers_of(found):
+                has_dependents = not self._send_delete(obstacle.path, found, "Orphan")
+            else:
+                self._remove_finalizers(obstacle, found, removed)
+        raise NotYet(_BUSY)
+
+    def await_controllers(self, obstacles: Sequence[Obstacle], seconds: float) -> list[Obstacle]:
+        """Give other programs time to remove their finalizers. Returns the obstacles that stay, and raises nothing."""
+        waiting = list(obstacles)
+        for _ in poll(SystemClock(), timeout=seconds, interval=0.5):
+            for obstacle in waiting:
+                with suppress(TypeUnavailable):
+                    obstacle.is_gone = not foreign_finalizers(self._read(obstacle))
+            if not (waiting := [obstacle for obstacle in waiting if not obstacle.is_gone]):
+                break
+        return waiting
+
+    def _displace(self, obstacle: Obstacle, old_volume: str) -> bool:
+        """Returns False if the claim is gone, or can get the old volume as it is."""
+        if (found := self._read(obstacle)) is None:
+            return False
+        if text(found, "spec", "volumeName") in ("", old_volume) and not is_terminating(found):
+            obstacle.is_gone = True
+            return False
+        obstacle.displaced_volume = text(found, "spec", "volumeName")
+        self._retain_data(obstacle, found)
+        if not old_volume or not reserve_volume(self._api, old_volume, obstacle.identity):
+            raise Refused(f"its old volume {old_volume} is gone")
+        if obstacle not in self._deleted_claims:
+            self._delete(obstacle)
+            self._deleted_claims.add(obstacle)
+            # A Pod must not start again with one old and one new volume, or before its Secrets are back.
+            raise NotYet(f"{STILL_THERE}; its Pods are deleted after the other writes", Cause.DELETION)
+        self._delete_pods(obstacle)
+        return True
+
+    def _delete_pods(self, claim: Obstacle) -> None:
+        path = f"/api/v1/namespaces/{claim.identity.namespace}/pods"
+        pods = [pod for pod in self._api.collection(path) if runs_on(pod, claim.identity.name)]
+        if self._read(claim) is None:
+            return  # these Pods may run on the next claim
+        planned = set(map(_uid, claim.pods))
+        for pod in pods:
+            name = text(pod, "metadata", "name")
+            if not controller_of(pod) and _uid(pod) not in planned:
+                raise Refused(f"the Pod {name} uses the claim now, and nothing would create that Pod again")
+            if not is_terminating(pod):
+                self._send_delete(f"{path}/{name}", pod, "Background")
+
+    def _delete(self, obstacle: Obstacle) -> None:
+        """Begin the deletion. Foreign finalizers go first, so that no program cleans up after the object."""
+        for _ in range(_TRIES):
+            if (found := self._read(obstacle)) is None:
+                return
+            if obstacle.container is None and not is_terminating(found) and _differs(obstacle, found):
+                raise Refused(CHANGED_SINCE_PLAN)
+            if finalizers := foreign_finalizers(found):
+                self._remove_finalizers(obstacle, found, finalizers)
+            elif is_terminating(found):
+                return
+            else:
+                self._send_delete(obstacle.path, found, "Background" if obstacle.holds_namespace else "Orphan")
+        raise NotYet(_BUSY)
+
+    def _retain_data(self, obstacle: Obstacle, found: JsonObject) -> None:
+        kind = obstacle.identity.kind
+        if kind == "PersistentVolumeClaim" and (volume := text(found, "spec", "volumeName")):
+            retain_volume(self._api, volume)
+        elif kind in ("PersistentVolume", "VolumeSnapshotContent") and deletes_data(found):
+            # Whether this write succeeds or not, the next one with this version fails, and the policy is checked again.
+            patch_version(self._api, obstacle.path, found, {"spec": with_policy_retain(found)["spec"]})
+
+    def _remove_finalizers(self, obstacle: Obstacle, found: JsonObject, removed: Sequence[str]) -> None:
+        kept = [name for name in finalizers_of(found) if name not in removed]
+        patch_version(self._api, obstacle.path, found, {"metadata": {"finalizers": kept or None}})
+
+    def _send_delete(self, path: str, found: JsonObject, policy: str) -> bool:
+        """Returns False if the object is not `found` any more."""
+        version = {name: text(found, "metadata", name) for name in ("uid", "resourceVersion")}
+        answer = self._api.call("DELETE", path, {"preconditions": version, "propagationPolicy": policy})
+        if not answer.is_success and answer.status not in (404, 409):
+            raise failure_of(answer)
+        return answer.is_success
+
+    def _read(self, obstacle: Obstacle) -> JsonObject | None:
+        """The very object that the plan has shown; None if it is gone."""
+        found = self._api.get(obstacle.path)
+        obstacle.is_gone = found is None or _uid(found) != _uid(obstacle.living)
+        return None if obstacle.is_gone else found
+
+
+def _differs(obstacle: Obstacle, found: JsonObject) -> bool:
+    """Whether `found` has content that is not saved, or a finalizer that the plan has not shown."""
+    fields = written_fields(obstacle.identity, obstacle.living, found, ExportContext())
+    has_new_finalizer = not set(foreign_finalizers(found)) <= set(finalizers_of(obstacle.living))
+    return has_new_finalizer or any(not field.path.startswith("metadata.finalizers") for field in fields)
+
+
+def _uid(obj: JsonObject) -> str:
+    return text(obj, "metadata", "uid")

@@ -1,0 +1,159 @@
+"""Turns what a restore has not achieved into an error with the next step, and so decides the exit status."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.errors.suggest import READ_ONLY, advice, fragment, suggest
+from backstay.kube.api_server import ApiServer
+from backstay.kube.export import Left
+from backstay.kube.history.accidents import EarlierChanges
+from backstay.kube.restore.backends import backend_remedy, failed_backend
+from backstay.kube.restore.remedies import Remedies, by_replacing, is_mere_replacement, name_of
+from backstay.kube.restore.steps import Action, Addition, Cause, Plan, Step
+from backstay.kube.safe_access import text
+from backstay.text.plural import counted
+
+_MOST_NAMED = 10
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ResultCheck:
+    """Judges a plan that was carried out."""
+
+    api: ApiServer
+    remedies: Remedies
+    earlier: EarlierChanges | None
+    prunes: bool
+    has_patches: bool
+    may_work_later: bool
+
+    def require_success(self, plan: Plan) -> None:
+        """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source."""
+        failed = sorted((step for step in plan.steps if step.problem), key=lambda step: step.cause is Cause.OTHER_STEP)
+        if failed:
+            may_work_later = self.may_work_later or any(step.cause in (Cause.OUTAGE, Cause.DELETION) for step in failed)
+            kind = errors.RESTORE_INCOMPLETE if may_work_later else errors.RESTORE_REFUSED
+            raise kind.error(
+                f"{counted(len(failed), 'object is', 'objects are')} not restored",
+                why=_reasons(failed),
+                next_step=_lines(next(filter(None, map(self._remedy, failed[:_MOST_NAMED])), ""), by_replacing(plan)),
+            )
+        _require_no_conflicts(plan, self.remedies, has_patches=self.has_patches)
+        if altered := [step for step in plan.steps if step.lasting_differences]:
+            raise errors.RESTORE_CONFLICT.error(
+                f"{counted(len(altered), 'restored object differs', 'restored objects differ')} from the backup",
+                why="\n".join(
+                    f"{_name(step)}: {', '.join(step.lasting_differences)}" for step in altered[:_MOST_NAMED]
+                ),
+                next_step="the API server, a webhook or a controller has changed these fields; check that the new values are right",
+            )
+        self._require_nothing_added(plan)
+
+    def require_no_doubt(self, plan: Plan) -> None:
+        """Raise `RESTORE_CONFLICT` if the state may lie in the middle of an accident. Its advice names another state."""
+        if self.earlier is not None and (doubted := [step for step in plan.steps if step.is_in_doubt]):
+            raise errors.RestoreConflict(
+                f"{counted(len(doubted), 'object was', 'objects were')} changed or added just before the restored state",
+                why=", ".join(map(_name, doubted[:_MOST_NAMED])),
+                next_step="if that was intended, nothing is left to do. If it was a part of the accident, repeat the command "
+                f"with {fragment('--at {}', self.earlier.at)} to see the differences",
+            )
+
+    def _require_nothing_added(self, plan: Plan) -> None:
+        if left := [addition for addition in plan.added if not addition.is_gone]:
+            way = "the report says why each one stays" if self.prunes else "keep them, or delete them with --prune"
+            raise errors.RestoreConflict(
+                f"{counted(len(left), 'object was', 'objects were')} added since the backup",
+                why=", ".join(map(_name, left[:_MOST_NAMED])),
+                next_step="\n".join(plan.helm_advice) or way,
+            )
+        if self.prunes and plan.unlisted:
+            raise errors.RestoreConflict(
+                "some types could not be searched for added objects",
+                why=", ".join(plan.unlisted[:_MOST_NAMED]),
+                next_step="run the same command again when these types can be listed, or leave them out with --exclude TYPE",
+            )
+
+    def _remedy(self, step: Step) -> str:
+        """What to do about one object that the server refuses; empty if nothing is known beyond the server's message."""
+        if step.remedy and step.cause in (None, Cause.IN_USE):
+            return advice("{}: {}", _name(step), step.remedy)
+        if step.cause is Cause.REFUSAL:
+            return _by_patching(step)
+        if step.cause is Cause.SCALE_DOWN:
+            return "keep the present number of replicas with --patch, or scale the StatefulSet down yourself first"
+        if step.cause is Cause.EXCLUSION:
+            return "remove that --exclude, create the missing object yourself, or exclude the objects that need it too"
+        if step.left is Left.NOT_READ:
+            return (
+                "add --encryption-config FILE if the object is encrypted. To restore the others without this type, add "
+                f"{fragment('--exclude {}', step.identity.group_resource)}; operators then make new ones"
+            )
+        if step.cause is Cause.OUTAGE:
+            backend = failed_backend(self.api, step.problem, text(step.body or step.stored, "apiVersion"))
+            return backend_remedy(self.api, backend) if backend is not None else ""
+        if step.is_awaited and step.cause is None:
+            namespace = step.identity.namespace or "default"
+            events = suggest(READ_ONLY, "kubectl get events -n {}", namespace)
+            return f"check that the controller runs, and look for its errors with `{events}`; then run the same command again"
+        return ""
+
+
+def _require_no_conflicts(plan: Plan, remedies: Remedies, *, has_patches: bool) -> None:
+    conflicts = [step for step in plan.steps if step.action is Action.CONFLICT or (step.fixed_fields and step.fields)]
+    if not conflicts:
+        return
+    staying = {obstacle.reference: obstacle for obstacle in plan.obstacles if not obstacle.is_gone}
+    others = [step for step in conflicts if step.reference not in staying]
+    if staying and plan.next_command:  # half of its permissions would only lead to another error
+        others = [step for step in others if not is_mere_replacement(step)]
+    ways = []
+    if replaceable := [step for step in others if not step.fixed_fields]:
+        first = _name(replaceable[0])
+        kind = replaceable[0].identity.group_resource
+        all_of_kind = f", or {fragment('--overwrite {}', kind)} to replace all of this type"
+        ways.append(
+            f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
+            + (all_of_kind if len(replaceable) > 1 and not has_patches else "")  # it would patch the healthy ones too
+            + ("; an object that you overwrite gets the patches too" if has_patches else "")
+        )
+    if fixed := [step for step in others if step.fixed_fields]:
+        ways.append(fixed[0].remedy or _by_patching(fixed[0]))
+    if plan.helm_advice:  # only a named object may leave its release
+        ways = [*ways, *plan.helm_advice] if conflicts[0].is_named else plan.helm_advice
+    for obstacle in [obstacle for obstacle in staying.values() if obstacle.caution][:_MOST_NAMED]:
+        option = fragment("--replace {}", remedies.argument(obstacle.identity))
+        ways.append(f"first {obstacle.caution}; then add {option}")
+    source = "patched backup" if all(step.is_patched for step in conflicts) else "backup"
+    names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
+    more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
+    raise errors.RESTORE_CONFLICT.error(
+        f"existing objects differ from the {source}, and were not replaced ({len(conflicts)} in all)",
+        why=f"{names}{more}",
+        next_step=_lines(*ways, by_replacing(plan)),
+    )
+
+
+def _reasons(steps: Sequence[Step]) -> str:
+    lines = [f"{_name(step)}: {step.problem.partition(chr(10))[0]}" for step in steps[:_MOST_NAMED]]
+    return "\n".join(lines + [f"and {len(steps) - _MOST_NAMED} more"] * (len(steps) > _MOST_NAMED))
+
+
+def _name(step: Step | Addition) -> str:
+    return name_of(step.identity)
+
+
+def _lines(*sentences: str) -> str:
+    said = [sentence for sentence in sentences if sentence]
+    return advice("\n".join(["{}"] * len(said)), *said)
+
+
+def _by_patching(step: Step) -> str:
+    """The ways around an object whose values the server or a webhook does not accept."""
+    way = f"change what the cluster does not accept in {_name(step)} with --patch FILE"
+    if step.identity.kind == "Namespace":
+        return way
+    return f"{way}, or leave the object out with {fragment('--exclude {}', _name(step))}"

@@ -1,0 +1,74 @@
+"""The two changes that a restore makes to a volume that exists: it retains the volume, or reserves it for a claim.
+
+Each write names the version that was checked, because a wrong one would let the storage delete a disk.
+"""
+
+from __future__ import annotations
+
+from backstay.kube.api_server import ApiServer
+from backstay.kube.api_server.client import MERGE_PATCH
+from backstay.kube.disks import claim_named_by, loses_data
+from backstay.kube.finalizers import is_terminating
+from backstay.kube.restore.request_bodies import MANAGER
+from backstay.kube.restore.write_failures import NotYet, Refused, failure_of
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import Identity, JsonObject
+
+_VOLUMES = "/api/v1/persistentvolumes"
+_TRIES = 6
+
+
+def retain_volume(api: ApiServer, name: str) -> bool:
+    """Give a volume the policy Retain. Returns False if the storage may have deleted its disk. Raises `WriteFailure`."""
+    for _ in range(_TRIES):
+        volume = api.get(f"{_VOLUMES}/{name}")
+        if volume is None or not loses_data(volume):
+            return volume is not None
+        if text(volume, "status", "phase") in ("Released", "Failed"):
+            return False
+        if patch_version(api, f"{_VOLUMES}/{name}", volume, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}}):
+            return True
+    raise NotYet(f"other clients keep changing the volume {name}")
+
+
+def reserve_volume(api: ApiServer, name: str, claim: Identity) -> bool:
+    """Make a volume wait for the next claim of this name. Returns False if the volume is gone. Raises `WriteFailure`."""
+    for _ in range(_TRIES):
+        volume = api.get(f"{_VOLUMES}/{name}")
+        if volume is None:
+            return False
+        if _is_reserved(api, volume, claim):
+            return not is_terminating(volume)
+        holder = {"namespace": claim.namespace, "name": claim.name, "uid": None, "resourceVersion": None}
+        if patch_version(api, f"{_VOLUMES}/{name}", volume, {"spec": {"claimRef": holder}}):
+            return not is_terminating(volume)
+    raise NotYet(f"other clients keep changing the volume {name}")
+
+
+def patch_version(api: ApiServer, path: str, version: JsonObject, patch: JsonObject) -> bool:
+    """Apply a merge patch. Returns False if the object is not `version` any more. Raises `WriteFailure`."""
+    metadata = {**mapping(patch, "metadata"), "resourceVersion": text(version, "metadata", "resourceVersion")}
+    answer = api.call(
+        "PATCH", f"{path}?fieldManager={MANAGER}", {**patch, "metadata": metadata}, content_type=MERGE_PATCH
+    )
+    if not answer.is_success and answer.status not in (404, 409):
+        raise failure_of(answer)
+    return answer.is_success
+
+
+def _is_reserved(api: ApiServer, volume: JsonObject, claim: Identity) -> bool:
+    """Whether the volume waits for the claim, or has it. Raises `WriteFailure` if it must not be freed."""
+    name = text(volume, "metadata", "name")
+    uid = text(volume, "spec", "claimRef", "uid")
+    if (holder := claim_named_by(volume)) is None:
+        return False
+    if holder != (claim.namespace, claim.name):
+        raise Refused(f"the claim {'/'.join(holder)} has its volume {name} now")
+    present = api.get(f"/api/v1/namespaces/{claim.namespace}/persistentvolumeclaims/{claim.name}")
+    if uid in ("", text(present, "metadata", "uid")):
+        return True
+    if loses_data(volume):
+        raise Refused(f"the reclaim policy has told the storage to delete its volume {name}")
+    if text(volume, "status", "phase") == "Bound":
+        raise NotYet(f"its volume {name} is not released from the deleted claim yet")
+    return False

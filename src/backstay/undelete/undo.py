@@ -1,0 +1,75 @@
+"""The commands that put back what a restore has replaced, also if an interrupted run has done that."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay.errors.suggest import OWN, Command, arguments, options, suggest
+from backstay.kube.export.references import FIRST_NAMESPACE, Reference
+from backstay.kube.finalizers import is_same_and_whole
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.remedies import full_name_of
+from backstay.kube.restore.steps import ObstacleKind, Plan
+from backstay.kube.restore.undo_file import saved_objects
+from backstay.kube.safe_access import group_of, text
+from backstay.kube.values import JsonObject
+
+
+class EarlierUndo(NamedTuple):
+    """The way back from an earlier run, and the volumes that this run has displaced."""
+
+    command: Command
+    volumes: list[str]
+
+
+def undo_command(plan: Plan, file: Path, cluster_options: Command) -> Command:
+    """The command that restores `file`, in which the objects that `plan` replaces are saved."""
+    types = ",".join(sorted({identity.group_resource for identity, _ in plan.replaced}))
+    namespaces = {identity.namespace for identity, _ in plan.replaced}
+    place = options("-n", namespaces - {""} if len(namespaces) == 1 else [])
+    deleted = (one for one in plan.removed if one.kind in (ObstacleKind.NEW_CLAIM, ObstacleKind.FIXED_FIELD))
+    replaced = options("--replace", (full_name_of(obstacle.identity) for obstacle in deleted))
+    return suggest(OWN, "backstay kube restore {} --overwrite {}{}{}{}", file, types, place, replaced, cluster_options)
+
+
+def earlier_undos(
+    plan: Plan, named: Container[Reference], living: Living, directory: Path, cluster_options: Command
+) -> Iterator[EarlierUndo]:
+    """The ways back for the objects that --replace has `named`, and that an earlier run has already removed."""
+    present = {obstacle.reference for obstacle in plan.obstacles}
+    steps = [step for step in plan.steps if step.reference in named and step.reference not in present]
+    if not steps:
+        return
+    for file, objects in saved_objects(directory):
+        saved = {_reference(obj): obj for obj in objects}
+        if _uid(saved.get(FIRST_NAMESPACE)) != _uid(living.referred(FIRST_NAMESPACE)):
+            continue
+        found = [step for step in steps if _is_displaced(saved.get(step.reference), step.stored, step.living)]
+        steps = [step for step in steps if step not in found]
+        if names := [full_name_of(step.identity) for step in found]:
+            replaced = options("--replace", names)
+            command = suggest(OWN, "backstay kube restore {} {}{}{}", file, arguments(names), replaced, cluster_options)
+            volumes = {_volume(saved[step.reference]) for step in found} - {_volume(step.stored) for step in found}
+            yield EarlierUndo(command=command, volumes=sorted(volumes - {""}))
+
+
+def _is_displaced(saved: JsonObject | None, stored: JsonObject, present: JsonObject | None) -> bool:
+    """Whether `saved` has come after the object of the source, and is gone."""
+    created = text(saved, "metadata", "creationTimestamp")
+    is_newer = _uid(saved) not in ("", _uid(stored)) and created >= text(stored, "metadata", "creationTimestamp")
+    return is_newer and not is_same_and_whole(saved, present)
+
+
+def _reference(obj: JsonObject) -> Reference:
+    group = group_of(text(obj, "apiVersion"))
+    return Reference(group, text(obj, "kind"), text(obj, "metadata", "namespace"), text(obj, "metadata", "name"))
+
+
+def _volume(obj: JsonObject) -> str:
+    return text(obj, "spec", "volumeName") if text(obj, "kind") == "PersistentVolumeClaim" else ""
+
+
+def _uid(obj: JsonObject | None) -> str:
+    return text(obj, "metadata", "uid")
