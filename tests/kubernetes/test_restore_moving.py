@@ -8,12 +8,14 @@ import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 from unittest import mock
 
 import click
 import pytest
 import yaml
 
+from backstay.kube.restore.executor import carry_out
 from tests.support.faults.cut_connection import CutConnection
 from tests.support.harness.peers import Tool
 from tests.support.hosts.kubelet import PKI
@@ -326,6 +328,22 @@ def test_a_stopped_operator_is_not_restored_before_its_finalizer_is_removed(app:
     second = app.paste(first.command())
     assert second.status == 0 and all(map(app.uid, (operator, DATABASE, "secrets/newer"))), second.text
     assert app.paste(second.way_back).status == 0, app.transcript.read_text()
+
+
+def test_a_released_object_is_restored_even_if_the_gitops_tool_creates_it_first(app: Application) -> None:
+    app.install()
+    app.cluster.change(app.name(DATABASE), lambda found: found.update(status={"id": "db-4711"}))
+    app.cluster.controllers.operator_runs = False
+    app.delete(DATABASE)
+    app.synchronize()
+
+    def after_gitops(*arguments: Any, **options: Any) -> bool:
+        wait_for(lambda: bool(app.uid(DATABASE)), "the GitOps tool does not create it")
+        return carry_out(*arguments, **options)
+
+    with mock.patch("backstay.kube.restore.restore.carry_out", after_gitops):
+        screen = app.restore("--replace", DATABASE, "--yes")
+    assert (screen.status, app.find(DATABASE).get("status")) == (0, {"id": "db-4711"}), screen.text
 
 
 def test_what_a_pod_owns_is_neither_an_accident_nor_pruned(app: Application) -> None:

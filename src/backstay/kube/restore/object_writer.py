@@ -18,6 +18,7 @@ from backstay.kube.api_server import Answer, ApiServer, Endpoint, Served
 from backstay.kube.api_server.client import JSON_PATCH, MERGE_PATCH, TypeUnavailable
 from backstay.kube.export.references import Reference
 from backstay.kube.finalizers import is_terminating, pending_deletion
+from backstay.kube.restore.additions import HOLD_DATA
 from backstay.kube.restore.conflicts import (
     CHANGED_SINCE_PLAN,
     STILL_THERE,
@@ -31,7 +32,7 @@ from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.removal import Remover
 from backstay.kube.restore.request_bodies import MANAGER, STRICT, managers, missing_parts, replacement, restored_status
 from backstay.kube.restore.service_addresses import without
-from backstay.kube.restore.steps import Action, Cause, Step
+from backstay.kube.restore.steps import Action, Cause, Obstacle, ObstacleKind, Step
 from backstay.kube.restore.volume_writes import reserve_volume
 from backstay.kube.restore.volumes import freeing
 from backstay.kube.restore.write_failures import NotYet, Refused, WriteFailure, failure_of
@@ -195,7 +196,7 @@ class Writer:
         if has_old_volume:
             self._bind_successor(step, found)
         verdict = self._judge(step, found)
-        if step.obstacle is not None and has_old_volume:
+        if step.obstacle is not None and (has_old_volume or _was_released(step.obstacle)):
             self._complete_successor(step, endpoint, found, uids)
             return
         if step.obstacle is not None and verdict.fields and self._remover.renew(step.obstacle, found):
@@ -209,7 +210,7 @@ class Writer:
         self._remember(step, found)
 
     def _complete_successor(self, step: Step, endpoint: Endpoint, found: JsonObject, uids: Mapping[str, str]) -> None:
-        """Make the next claim of a controller, which has the old volume, equal to the source."""
+        """Make the object equal to the source that a controller has just created in the place of a removed one."""
         step.living = found
         step.is_created = True
         if self._judge(step, found).fields:
@@ -341,6 +342,11 @@ class Writer:
 
     def _remember(self, step: Step, living: JsonObject) -> None:
         self._uids[step.reference] = text(living, "metadata", "uid")
+
+
+def _was_released(obstacle: Obstacle) -> bool:
+    """Whether it is an ordinary object whose finalizer was removed. A GitOps tool creates such an object again at once."""
+    return obstacle.kind is ObstacleKind.FINALIZER and obstacle.identity.kind not in HOLD_DATA
 
 
 def _volume_of(step: Step) -> str:

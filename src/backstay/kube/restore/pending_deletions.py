@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 
 from backstay import errors
 from backstay.errors.suggest import Command, advice
@@ -15,9 +16,9 @@ from backstay.kube.restore.backends import Backend, failed_backend
 from backstay.kube.restore.blocked_steps import hold_back_for_finalizers
 from backstay.kube.restore.remedies import by_replacing, name_of
 from backstay.kube.restore.removal import Remover
-from backstay.kube.restore.steps import Obstacle, ObstacleKind, Plan
+from backstay.kube.restore.steps import Action, Obstacle, ObstacleKind, Plan
 from backstay.kube.restore.terminating_namespaces import wait_until_gone
-from backstay.kube.restore.volume_writes import retain_volume
+from backstay.kube.restore.volume_writes import reserve_volume, retain_volume
 from backstay.kube.restore.write_failures import WriteFailure
 from backstay.kube.safe_access import mappings, text
 
@@ -37,6 +38,8 @@ def retain_volumes(api: ApiServer, names: Iterable[str], again: Command) -> None
 def end_deletions(api: ApiServer, served: Served, plan: Plan, *, wait_seconds: float, finalizer_seconds: float) -> None:
     """Remove the allowed finalizers, and wait for the others. Raises `RestoreIncomplete` and `NamespaceEnding`."""
     held = [obstacle for obstacle in plan.obstacles if obstacle.kind is ObstacleKind.FINALIZER]
+    if held or plan.ending_namespaces:
+        _reserve_volumes(api, plan)
     allowed = [obstacle for obstacle in held if obstacle.is_allowed]
     owners = _with_dependents(api, served, allowed)
     for obstacle in allowed:
@@ -55,6 +58,15 @@ def end_deletions(api: ApiServer, served: Served, plan: Plan, *, wait_seconds: f
         wait_until_gone(api, served, name, wait_seconds)
     if staying:
         hold_back_for_finalizers(plan, staying)
+
+
+def _reserve_volumes(api: ApiServer, plan: Plan) -> None:
+    """While the restore waits, a controller may create the missing claims. They then get their old volumes."""
+    for step in plan.of(Action.CREATE, Action.FINISH):
+        volume = text(step.body, "spec", "volumeName")
+        if volume and step.identity.kind == "PersistentVolumeClaim" and step.obstacle is None:
+            with suppress(WriteFailure, TypeUnavailable):  # the write of the claim tries again, and reports it
+                reserve_volume(api, volume, step.identity)
 
 
 def _retain_each(api: ApiServer, names: Iterable[str]) -> Iterator[str]:

@@ -257,7 +257,7 @@ class Restore:
             done = [obstacle for obstacle in plan.removed if obstacle.is_gone]
             plan.obstacles = done + [obstacle for obstacle in fresh.obstacles if not obstacle.is_allowed]
             plan.next_command = fresh.next_command
-            if not plan.next_command and {one.reference for one in done} & {one.reference for one in fresh.removed}:
+            if not plan.next_command and done and fresh.replaced:
                 plan.next_command = self._remedies.same_command  # a controller has created yet another one
 
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:

@@ -36,10 +36,12 @@ class ResultCheck:
         if failed:
             may_work_later = self.may_work_later or any(step.cause in (Cause.OUTAGE, Cause.DELETION) for step in failed)
             kind = errors.RESTORE_INCOMPLETE if may_work_later else errors.RESTORE_REFUSED
+            offered = {obstacle.reference for obstacle in plan.obstacles if obstacle.is_offered}
+            remedies = (self._remedy(step) for step in failed[:_MOST_NAMED] if step.reference not in offered)
             raise kind.error(
                 f"{counted(len(failed), 'object is', 'objects are')} not restored",
                 why=_reasons(failed),
-                next_step=_lines(next(filter(None, map(self._remedy, failed[:_MOST_NAMED])), ""), by_replacing(plan)),
+                next_step=_lines(next(filter(None, remedies), ""), by_replacing(plan)),
             )
         _require_no_conflicts(plan, self.remedies, has_patches=self.has_patches)
         if altered := [step for step in plan.steps if step.lasting_differences]:
