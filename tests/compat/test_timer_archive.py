@@ -19,8 +19,10 @@ from backstay.runtime.wait import wait_until
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
+from tests.support.services.s3_stand_in import S3StandIn
 
 THREE = ("cp1", "cp2", "cp3")
+KEYS = {"AWS_ACCESS_KEY_ID": "name", "AWS_SECRET_ACCESS_KEY": "secret"}
 
 
 class Day:
@@ -105,6 +107,21 @@ def test_each_run_stores_one_batch_and_a_run_without_changes_none(day: Day) -> N
 
     day.batches()[-1].unlink()
     assert day.at_risk() > timedelta(hours=3)
+
+
+def test_a_run_asks_a_bucket_little_and_a_run_without_changes_nothing(day: Day) -> None:
+    with S3StandIn() as bucket:
+        day.hosts.variables |= KEYS
+        day.set_up(("cp1",))
+        day.hosts.must("config", "add", "--to", bucket.location())
+        day.tick(count=5)
+        bucket.asked.clear()
+        day.tick()
+        methods = [method for method, _, _ in bucket.asked]
+        assert methods.count("PUT") == 1 and len(methods) <= 25
+        bucket.asked.clear()
+        day.hosts.timer()
+        assert not bucket.asked
 
 
 def test_a_time_between_two_runs_gives_the_run_before_it_and_says_so(day: Day) -> None:

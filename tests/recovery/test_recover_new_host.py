@@ -109,6 +109,44 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
         assert host.run(*command, "--plan") == 0, host.err
 
 
+def test_a_new_machine_gets_every_key_as_it_was_at_the_last_run_of_the_timer(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("backstay.cluster.etcd_binary.USUAL_PLACES", ())
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure(archives=False)
+        host.config.write_text(
+            host.config.read_text() + 'keep_changes = "7d"\ncompanions = ["kubeadm"]\nwatch = false\n'
+        )
+        host.key.unlink()
+        plane.wait_ready()
+        compacted = fill(plane, KEYS)
+        assert host.run("run", "--once") == 0, host.err
+        with plane.client() as client:
+            for run in range(4):
+                client.kv.put(b"/registry/secrets/shop/token", b"version %d" % run)
+                client.kv.put(b"/registry/events/shop/%d" % run, b"event", lease=client.lease.grant(3600).lease_id)
+                newest = client.kv.delete_range(b"/registry/pods/default/%05d" % (4 * run + 1)).header.revision
+                client.kv.compact(compacted, physical=True)
+                compacted = newest
+                assert host.run("run", "--once") == 0, host.err
+            at_last_run = client.kv.range(b"/", range_end=b"0").items
+            client.kv.put(b"/registry/secrets/shop/token", b"too late")
+        assert len(host.json("list", "near")) == 1
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        for gone in (plane.path("/etc"), plane.path("/var/lib"), host.place / "state"):
+            shutil.rmtree(gone)
+        host.environment = {**host.environment, "BACKSTAY_CONFIG": "", "BACKSTAY_STATE_DIR": str(tmp_path / "new")}
+        plane.kubelet.go_on()
+
+        host.json("recover", "--from", host.near, "--identity", host.kit, "--yes")
+
+        with plane.client() as client:
+            assert client.kv.range(b"/", range_end=b"0").items == at_last_run
+
+
 def write_admin_conf(plane: ControlPlane, port: int) -> None:
     cluster = {"server": f"https://127.0.0.1:{port}", "certificate-authority": "pki/ca.crt"}
     context = {"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c"}}]}

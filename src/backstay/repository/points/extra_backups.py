@@ -34,7 +34,7 @@ def extra_backup_warning(repository: Repository, point: Manifest) -> str:
     """What a person who expects last night's backup must know about `point`; empty unless it is an extra backup."""
     if not extra_backups(repository, [point]):
         return ""
-    warning = f"{point.id} is an extra backup from after a deletion or another accident, and may lack what was lost"
+    warning = f"{point.id} is an extra backup; if a deletion has caused it, it may lack what was lost"
     earlier = [other for other in read_catalogue(repository).of_cluster(point.cluster) if other.time < point.time]
     if not (regular := regular_backups(repository, earlier)):
         return warning
