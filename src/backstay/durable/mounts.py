@@ -30,6 +30,24 @@ class Mount(NamedTuple):
     source_path: str
 
 
+class MountEntry(NamedTuple):
+    """A line of /etc/fstab, or of the kernel's table in the same format."""
+
+    source: str
+    point: str
+    file_system: str
+    options: str
+
+    @property
+    def is_share(self) -> bool:
+        return self.file_system.startswith(_SHARES)
+
+
+def read_mount_table(table: Path) -> list[MountEntry]:
+    """The entries, with mount points as the kernel writes them: `/mnt/nas/` is `/mnt/nas`. Empty if `table` is unreadable."""
+    return [MountEntry(row[0], os.path.normpath(_plain(row[1])), row[2], "".join(row[3:4])) for row in _rows(table)]
+
+
 def mount_of(target: Path | int) -> Mount | None:
     """The mount of a path or a file descriptor; None if unknown. Unlike `stat`, it gives all subvolumes of btrfs one device."""
     if not hasattr(os, "O_PATH"):
@@ -62,10 +80,10 @@ def _mounts(_second: int) -> dict[str, Mount]:
 
 def unmounted(path: str | Path, table: Path = FSTAB) -> str:
     """The mount point above `path`, or `path` itself, that `table` lists and at which nothing is mounted; otherwise empty."""
-    points = {_plain(row[1]) for row in _rows(table)}
+    points = {entry.point for entry in read_mount_table(table)}
     absolute = Path(os.path.abspath(path))
     above = next((str(ancestor) for ancestor in (absolute, *absolute.parents) if str(ancestor) in points), "/")
-    return "" if above == "/" or _is_mounted(above) else above
+    return "" if above == "/" or is_mounted(above) else above
 
 
 def require_mounted(path: str | Path, consequence: str = "the backup would be stored") -> None:
@@ -85,13 +103,13 @@ def not_mounted(point: str) -> tuple[str, str]:
 
 def share_mount_points(table: Path = FSTAB) -> frozenset[str]:
     """Where network shares are or should be mounted. None of them is touched, because a dead one would not answer."""
-    rows = (*_rows(table), *_rows(_MOUNTS))
-    return frozenset(_plain(row[1]) for row in rows if row[2].startswith(_SHARES) or "automount" in " ".join(row[3:]))
+    entries = (*read_mount_table(table), *read_mount_table(_MOUNTS))
+    return frozenset(entry.point for entry in entries if entry.is_share or "automount" in entry.options)
 
 
 def share_server(path: str | Path, table: Path = _MOUNTS) -> str:
     """The server of the network share that has `path`; empty for a disk of this host. The share is not touched."""
-    sources = {Path(_plain(row[1])): row[0] if row[2].startswith(_SHARES) else "" for row in _rows(table)}
+    sources = {Path(entry.point): entry.source if entry.is_share else "" for entry in read_mount_table(table)}
     absolute = Path(os.path.abspath(path))
     source = next((sources[ancestor] for ancestor in (absolute, *absolute.parents) if ancestor in sources), "")
     found = _SERVER.match(source)
@@ -107,7 +125,7 @@ def _rows(table: Path) -> list[list[str]]:
     return [row for row in rows if len(row) > 2]
 
 
-def _is_mounted(point: str) -> bool:
+def is_mounted(point: str | Path) -> bool:
     """Whether something is mounted at `point`. `os.path.ismount` misses links, and directories bound from the same disk."""
     try:
         rows = _MOUNTED.read_text("utf-8", "replace").splitlines()

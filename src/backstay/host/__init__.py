@@ -5,7 +5,7 @@
     procfs                    processes and sockets; `systemd`, `journald`, `containers` and `accounts` read the other parts
     logs                      parses the end of a log
     ownership                 gives restored data to the user that etcd runs as
-    silent_mounts             file systems whose server does not answer
+    silent_mounts             file systems whose server does not answer; `boot_mounts` finds those that are not mounted
     cri                       asks the kubelet's container runtime; `images` says which images the static pods lack
     image_stores              finds an image in a runtime's files; `image_layers` finds a program in it
     executables               which programs may be run although nobody has named them

@@ -12,8 +12,9 @@ import pytest
 
 from backstay.doctor.diagnosis import Diagnosis
 from backstay.doctor.facts import ClosedPath, Facts
-from backstay.doctor.probes import disks, machine
+from backstay.doctor.probes import machine
 from backstay.host import LocalHost, Process
+from backstay.host.boot_mounts import absent_disk
 from backstay.host.discovery import InstallationKind
 from backstay.host.images import ImageState, NeededImage
 from backstay.host.member.find import read_log
@@ -148,13 +149,13 @@ def test_a_disk_that_a_unit_should_mount_is_missed(tmp_path: Path) -> None:
     unit.parent.mkdir(parents=True)
     unit.write_text("[Mount]\nWhat=/dev/sdb\nWhere=/var/lib/etcd\n")
     place = tmp_path / "var/lib/etcd"
-    assert disks.unmounted(LocalHost(tmp_path), place) == place
-    assert disks.unmounted(LocalHost(tmp_path), tmp_path / "srv") is None
+    assert absent_disk(LocalHost(tmp_path), place) == place
+    assert absent_disk(LocalHost(tmp_path), tmp_path / "srv") is None
     unit.write_text(f"{unit.read_text()}[Install]\nWantedBy=local-fs.target\n")
-    assert disks.unmounted(LocalHost(tmp_path), place) is None, "somebody has disabled the unit"
+    assert absent_disk(LocalHost(tmp_path), place) is None, "somebody has disabled the unit"
     (unit.parent / "local-fs.target.wants").mkdir()
     (unit.parent / "local-fs.target.wants" / unit.name).symlink_to(unit)
-    assert disks.unmounted(LocalHost(tmp_path), place) == place
+    assert absent_disk(LocalHost(tmp_path), place) == place
 
 
 def test_a_masked_unit_is_found_if_it_still_exists(tmp_path: Path) -> None:

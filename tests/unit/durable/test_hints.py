@@ -42,10 +42,11 @@ def test_sudo_is_advised_only_where_it_helps(
     assert helps in raised.value.next_step
 
 
-def test_a_disk_that_is_not_mounted_is_found_in_the_table(tmp_path: Path) -> None:
+@pytest.mark.parametrize("ending", ["", "/", "//"])
+def test_a_disk_that_is_not_mounted_is_found_in_the_table(tmp_path: Path, ending: str) -> None:
     """An empty mount point looks like a directory without a repository, and `init` would create one on the system disk."""
     table = tmp_path / "fstab"
-    table.write_text(f"# disks\nUUID=1 / ext4 defaults 0 1\nnas:/b {tmp_path}/my\\040nas nfs noauto 0 0\n")
+    table.write_text(f"# disks\nUUID=1 / ext4 defaults 0 1\nnas:/b {tmp_path}/my\\040nas{ending} nfs noauto 0 0\n")
     assert unmounted(tmp_path / "my nas" / "etcd", table) == f"{tmp_path}/my nas"
     assert unmounted(tmp_path / "other", table) == ""
     assert unmounted("/proc/etcd", tmp_path / "absent") == ""

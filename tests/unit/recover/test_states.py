@@ -217,6 +217,11 @@ def unmounted(node: ControlPlane) -> LocalHost:
     return LocalHost(node.root)
 
 
+def absent_disk(node: ControlPlane) -> LocalHost:
+    node.path("/etc/fstab").write_text(f"/dev/sdb1 {DATA}/ ext4 defaults,nofail 0 0\n")
+    return LocalHost(node.root)
+
+
 def mounted_inside(node: ControlPlane) -> LocalHost:
     proc = node.root.parent / "proc"
     proc.mkdir()
@@ -229,6 +234,7 @@ def mounted_inside(node: ControlPlane) -> LocalHost:
     ("prepare", "kind", "word"),
     [
         (mounted_inside, errors.START_PREVENTED, "would hide the restored data after a reboot"),
+        (absent_disk, errors.INSTALLATION_UNCLEAR, "names a disk for this directory"),
         (expire, errors.START_PREVENTED, "server certificate"),
         (no_kubelet, errors.START_PREVENTED, "kubelet"),
         (failing_kubelet, errors.START_PREVENTED, "the kubelet fails again and again"),

@@ -16,6 +16,7 @@ from pathlib import Path
 from backstay.doctor.facts import ClosedPath, Facts, PrivatePath
 from backstay.host import Host
 from backstay.host.accounts import groups_of, ids_of
+from backstay.host.boot_mounts import absent_disk
 from backstay.host.discovery import Installation, etcd_flags
 from backstay.host.discovery.k0s_snap import is_of_k0s
 
@@ -44,7 +45,7 @@ def with_disks(facts: Facts, host: Host) -> Facts:
     facts = replace(
         facts,
         wal_disk=host.disk(etcd.wal_dir) if etcd.wal_dir is not None else None,
-        unmounted=unmounted(host, data_dir),
+        unmounted=absent_disk(host, data_dir),
         is_system_disk=is_system and not facts.serves,
         private_paths=tuple(private_paths(etcd, None if is_system else data_dir, host.root)),
     )
@@ -58,19 +59,6 @@ def with_disks(facts: Facts, host: Host) -> Facts:
         disk_error=next(_read_errors(data_dir, etcd.wal_dir), ""),
         forbids_writing=next((found[0].strip() for found in settings), ""),
     )
-
-
-def unmounted(host: Host, data_dir: Path) -> Path | None:
-    """A mount point at or above the data directory that /etc/fstab or a unit names, and where nothing is mounted."""
-    rows = (line.split() for line in _text(host.path("/etc/fstab")).splitlines())
-    wanted = [row[1] for row in rows if len(row) > 3 and row[0][0] != "#" and "noauto" not in row[3]]
-    units = host.path("/etc/systemd/system")
-    enabled = {path.name for path in units.glob("*.*/*.mount")}
-    for unit in sorted(units.glob("*.mount")):
-        if unit.name in enabled or "[Install]" not in _text(unit):
-            wanted += re.findall(r"^Where=(.*\S)", _text(unit), re.MULTILINE)
-    above = (point for point in map(host.path, wanted) if point != host.root and data_dir.is_relative_to(point))
-    return next((point for point in above if not os.path.ismount(point)), None)
 
 
 def private_paths(etcd: Installation | None, data_dir: Path | None, root: Path) -> Iterator[PrivatePath]:

@@ -14,6 +14,7 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import advice, fragment
 from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host
+from backstay.host.boot_mounts import absent_disk
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, microk8s
 from backstay.host.silent_mounts import is_below
 
@@ -131,6 +132,19 @@ def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> 
                 "the state of etcd's data is unknown, because its file system does not answer",
                 where=str(directory),
                 next_step="start the server of this file system, or repair the network to it: the data may be intact",
+            )
+
+
+def refuse_absent_disk(etcd: Installation, host: Host) -> None:
+    """Raise `INSTALLATION_UNCLEAR` if etcd's disk is not mounted. It may have newer data, and would later hide the restored one."""
+    for directory in filter(None, (etcd.data_dir, etcd.wal_dir)):
+        if point := absent_disk(host, directory) or absent_disk(host, directory.resolve()):
+            raise errors.INSTALLATION_UNCLEAR.error(
+                "the state of etcd's data is unknown, because its disk is not mounted",
+                where=str(point),
+                why="/etc/fstab or a mount unit names a disk for this directory",
+                next_step="stop etcd, mount the disk, and start etcd: the data may be intact. If that disk is lost, "
+                "remove its line or its unit, or add --skip-preflight",
             )
 
 

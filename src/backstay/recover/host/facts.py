@@ -42,7 +42,13 @@ from backstay.host.member.find import find_components
 from backstay.host.ownership import label_of
 from backstay.host.pod import PodHost
 from backstay.recover.host.admin_kubeconfig import why_kubectl_fails
-from backstay.recover.host.eligibility import choose_etcd, refuse_silent_mount, refuse_unmounted, refuse_unwritable
+from backstay.recover.host.eligibility import (
+    choose_etcd,
+    refuse_absent_disk,
+    refuse_silent_mount,
+    refuse_unmounted,
+    refuse_unwritable,
+)
 from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
 from backstay.recover.host.preflight import refuse_obstacles
 from backstay.runtime.clock import Clock
@@ -123,6 +129,8 @@ def gather_host(
     etcd = choose_etcd(discovery, data_dir)
     etcd = replace(etcd, credentials=credentials.with_defaults(etcd.credentials))
     refuse_unmounted(etcd)
+    if shall_start and not skip_preflight:
+        refuse_absent_disk(etcd, host)
     assert etcd.data_dir is not None
     data_directory = etcd.data_dir.resolve()
     log_directory = _log_directory(etcd, data_directory)
