@@ -168,8 +168,8 @@ def cron_text(minutes: int) -> str:
 
 
 def calendar_text(minutes: int) -> str:
-    """The schedule as `OnCalendar` of a systemd timer."""
-    return "*-*-* *:*:00" if minutes == 1 else f"*-*-* *:0/{minutes}:00"
+    """The schedule as `OnCalendar` of a systemd timer. In local time, it would skip the hour that repeats in autumn."""
+    return "*-*-* *:*:00 UTC" if minutes == 1 else f"*-*-* *:0/{minutes}:00 UTC"
 
 
 def metrics_name(cluster: str, *, is_maintainer: bool) -> str:

@@ -35,6 +35,8 @@ UNIT_ENDINGS = (
 """What can follow NAME."""
 
 _HOUR_MINUTES = 60
+_RESTARTED = "Type=simple\nRestart=always\nRestartSec=3"
+"""systemd gives up a service that starts more than five times within ten seconds, as with a broken backstay.toml."""
 _ROOT = PurePosixPath("/")
 _STATE_ROOT = PurePosixPath("/var/lib")
 """systemd creates the `StateDirectory=` of a service below this directory."""
@@ -210,7 +212,7 @@ def _service(
         cluster=deployment.cluster.replace("%", "%%"),
         command=" \\\n    ".join(map(quoted, words)),
         started=f"{name}.service" if never_ends else f"{name}.timer",
-        kind="Type=simple\nRestart=always\nRestartSec=1" if never_ends else "Type=oneshot",
+        kind=_RESTARTED if never_ends else "Type=oneshot",
         limit="TimeoutStopSec=60"
         if never_ends
         else f"TimeoutStartSec={(longest or deployment.longest) // timedelta(seconds=1)}",

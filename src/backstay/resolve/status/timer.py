@@ -29,7 +29,7 @@ TIMER_SLOW = declare(
     "Backups may be late, and etcd may forget a deleted namespace before a run saves it.",
     "run `sudo backstay deploy systemd --start`",
 )
-_PERIOD = re.compile(r"^OnCalendar=\*-\*-\* \*:0/(\d+):00$", re.MULTILINE)
+_PERIOD = re.compile(r"^OnCalendar=\*-\*-\* \*:0/(\d+):00(?: UTC)?$", re.MULTILINE)
 
 
 def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> Finding | None:

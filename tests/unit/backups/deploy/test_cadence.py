@@ -30,5 +30,5 @@ def test_only_generous_tiers_are_looked_at_seldom() -> None:
 
 
 def test_cron_and_systemd_say_the_same() -> None:
-    assert (cron_text(1), calendar_text(1)) == ("* * * * *", "*-*-* *:*:00")
-    assert (cron_text(10), calendar_text(10)) == ("*/10 * * * *", "*-*-* *:0/10:00")
+    assert (cron_text(1), calendar_text(1)) == ("* * * * *", "*-*-* *:*:00 UTC")
+    assert (cron_text(10), calendar_text(10)) == ("*/10 * * * *", "*-*-* *:0/10:00 UTC")
