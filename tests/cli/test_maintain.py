@@ -83,6 +83,7 @@ def host(
             "UTC",
             "--keep-daily",
             3,
+            "--no-archive",  # which keeps the backups of its days whole
             "--alert",
             hook,
         )
@@ -140,6 +141,21 @@ def test_without_the_line_nothing_is_deleted_and_status_names_it(host: Host) -> 
     host.edit("#  # this host", "maintain = true #")
     assert host.nights(1)["maintenance"]["deleted"] == 5
     assert not host.findings(status=0)
+
+
+@pytest.mark.parametrize("megabytes", [30, 4000], ids=["not started", "killed"])
+def test_a_drill_without_memory_blames_no_backup_and_stops_no_deletion(
+    host: Host, monkeypatch: pytest.MonkeyPatch, megabytes: int
+) -> None:
+    host.nights(4)
+    monkeypatch.setattr("backstay.backups.restore.drill.available_memory", lambda: megabytes << 20)
+    killed = host.root / "etcd"
+    killed.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0" || kill -9 $$\n')
+    killed.chmod(0o755)
+    assert host.nights(2, status=3)["maintenance"]["deleted"] == 1
+    (alert,) = host.alerts
+    assert "more memory" in alert["text"] and ("was killed" in alert["text"]) == (megabytes > 30)
+    assert "drill-failed" not in host.findings()
 
 
 def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,6 +9,7 @@ A member of a larger cluster cannot be tested in this way, because one member al
 from __future__ import annotations
 
 import contextlib
+import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -22,12 +23,16 @@ from backstay.durable import scratch_directory
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.runtime.child_cleanup import KILLED
 from backstay.runtime.child_processes import linked_command
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 
 READY_SECONDS = 60.0
 POLL_SECONDS = 0.05
+MORE_MEMORY = "give this host, unit or pod more memory, or test the backups on another machine"
+_ENDING_SECONDS = 1.0
+"""A client notices the end of etcd before its parent does."""
 _CLIENTS, _PEERS = "client:0", "peer:0"
 """The names of the sockets. etcd requires a port in them, and treats a URL's host as a path relative to its working directory."""
 _LONGEST_DIRECTORY = 90
@@ -54,7 +59,8 @@ def quarantined(
 ) -> Iterator[QuarantinedEtcd]:
     """Start `program` on `data_dir` and wait until it answers.
 
-    Raises `ETCD_DOES_NOT_START`, with the end of etcd's log, if etcd ends or does not answer in time.
+    Raises `ETCD_DOES_NOT_START`, with the end of etcd's log, if etcd ends or does not answer in time, and
+    `MEMORY_EXHAUSTED` if it is killed.
     """
     begun = clock.monotonic()
     timeout = seconds_to_start(data_dir, READY_SECONDS)
@@ -65,6 +71,11 @@ def quarantined(
             if _wait(process, options, clock, timeout):
                 yield QuarantinedEtcd(options, program.version, clock.monotonic() - begun)
                 return
+        except BackstayError:
+            _refuse_killed(process)
+            raise
+        else:
+            _refuse_killed(process)
         finally:
             _stop(process)
     raise errors.ETCD_DOES_NOT_START.error(
@@ -72,6 +83,15 @@ def quarantined(
         where=str(log_path),
         why=log_tail(log_path),
     )
+
+
+def _refuse_killed(process: subprocess.Popen[bytes]) -> None:
+    """A kill says nothing about the data. We have asked the kernel to take this etcd first."""
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        if process.wait(_ENDING_SECONDS) in (KILLED, -signal.SIGKILL):
+            raise errors.MEMORY_EXHAUSTED.error(
+                "the etcd that tests the restored data was killed, probably for lack of memory", next_step=MORE_MEMORY
+            )
 
 
 def _parent_of_sockets() -> Path:

@@ -6,6 +6,7 @@ etcd's disk, where our writes would delay those of etcd.
 
 from __future__ import annotations
 
+import errno
 import io
 import os
 from pathlib import Path
@@ -17,9 +18,9 @@ from backstay.durable.free_space import require_room
 from backstay.durable.os_errors import translated
 from backstay.durable.pacing import STEP_BYTES, freed_in_steps, is_paced
 from backstay.durable.room import ALWAYS_IN_MEMORY_BYTES, MOVE_SCRATCH, grant_room
-from backstay.durable.unsupported_operations import warn
+from backstay.durable.unsupported_operations import UNSUPPORTED, warn
 from backstay.runtime.closeable import Closing
-from backstay.runtime.memory import available_memory
+from backstay.runtime.memory import available_memory, create_in_memory
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -41,9 +42,14 @@ class NamelessFile(io.FileIO):
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.is_in_memory = hasattr(os, "memfd_create")
         self._settled_bytes = ALWAYS_IN_MEMORY_BYTES
-        super().__init__(os.memfd_create("backstay") if self.is_in_memory else _create_on_disk(directory), "r+")
+        try:
+            descriptor = create_in_memory("backstay")
+            self.is_in_memory = True
+        except OSError:
+            descriptor = _create_on_disk(directory)
+            self.is_in_memory = False
+        super().__init__(descriptor, "r+")
 
     @property
     def path(self) -> Path:
@@ -126,6 +132,7 @@ class DrillDisk(LocalDisk, Closing):
     """The disk for a data directory that is thrown away. Its files have no name, and exist until `close`.
 
     Directories get only links to descriptors of this process. etcd follows them, and after a kill they lead nowhere.
+    A file system without links, such as exFAT, gets ordinary files.
     """
 
     def __init__(self) -> None:
@@ -144,7 +151,12 @@ class DrillDisk(LocalDisk, Closing):
             return super().create(path, mode)
         file = self._next or self._new_file(path.parent)
         self._next = None
-        path.symlink_to(Path("/proc/self/fd").resolve() / str(file.fileno()))
+        try:
+            path.symlink_to(Path("/proc/self/fd").resolve() / str(file.fileno()))
+        except OSError as problem:
+            if problem.errno not in (errno.EPERM, *UNSUPPORTED):
+                raise
+            return super().create(path, mode)
         return os.open(file.path, os.O_RDWR | os.O_CLOEXEC)  # a mere copy would keep the caller's lock from etcd
 
     def publish(self, temporary: Path, final: Path) -> None:

@@ -26,6 +26,8 @@ Without its notes, a run on a filling disk could neither back up to another disk
 ALWAYS_IN_MEMORY_BYTES = 4 << 20
 """A temporary file up to this size counts as ordinary memory of the process."""
 MOVE_SCRATCH = "name a directory on another disk with `scratch_dir` in backstay.toml, or with TMPDIR"
+SCRATCH_PER_BYTE = 3
+"""A backup with its drill takes up to so many times the database as scratch space."""
 LOG_FILE_BYTES = 64 << 20
 """What etcd allocates for one file of its log, rounded up."""
 

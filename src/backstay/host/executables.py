@@ -14,6 +14,7 @@ from typing import IO
 
 from backstay.host import procfs
 from backstay.host.interface import Process
+from backstay.runtime.memory import create_in_memory
 
 _PROC = Path("/proc")
 _held: dict[tuple[int, int], Path] = {}
@@ -56,7 +57,7 @@ def program_of(process: Process, proc: Path = _PROC) -> Path | None:
 
 def in_memory(content: IO[bytes], name: str) -> Path:
     """A path that runs `content` for as long as this process lives. Raises `OSError`."""
-    with open(os.memfd_create(name), "wb") as file:
+    with open(create_in_memory(name), "wb") as file:
         shutil.copyfileobj(content, file)
         file.flush()
         return _hold(_path_of(file.fileno()))  # opened again, because the kernel runs no file that is open for writing

@@ -12,12 +12,15 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import threading
 import time
 
 STOP_SECONDS = 30.0
+KILLED = 128 + signal.SIGKILL
+"""The exit status if the program has ended by SIGKILL."""
 
 
 def _run(command: list[str]) -> int:
@@ -50,6 +53,7 @@ def _remove(directory: str) -> None:
 if __name__ == "__main__":
     action, *arguments = sys.argv[1:]
     if action == "run":
-        sys.exit(0 if _run(arguments) == 0 else 1)
+        status = {0: 0, -signal.SIGKILL: KILLED}.get(_run(arguments), 1)
+        os._exit(status)  # a normal exit aborts while the other thread reads the standard input
     sys.stdin.buffer.read()
     _remove(arguments[0])

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 from collections.abc import Iterator
 from pathlib import Path
 
 HIGHEST_OOM_SCORE = 1000
+_CLOSE_ON_EXEC = 1
 
 
 def raise_oom_score() -> None:
@@ -16,8 +18,26 @@ def raise_oom_score() -> None:
         Path("/proc/self/oom_score_adj").write_text(str(HIGHEST_OOM_SCORE), encoding="ascii")
 
 
+def create_in_memory(name: str) -> int:
+    """The descriptor of a new file that exists only in memory. Raises `OSError`, also on systems other than Linux.
+
+    conda-forge's and older uv's builds of Python lack `os.memfd_create`, because they are compiled for an old glibc.
+    """
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create(name)
+    import ctypes
+
+    create = getattr(ctypes.CDLL(None, use_errno=True), "memfd_create", None)
+    if create is None:
+        raise OSError(errno.ENOSYS, "this system cannot keep a file in memory")
+    descriptor = int(create(name.encode(), _CLOSE_ON_EXEC))
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
+
+
 def is_in_memory(descriptor: int) -> bool:
-    """Whether the file was made by `memfd_create`."""
+    """Whether the file was made by `create_in_memory`."""
     return os.path.realpath(f"/proc/self/fd/{descriptor}").startswith("/memfd:")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
 from contextlib import nullcontext
@@ -15,12 +16,12 @@ from backstay.blobs.local import LocalStore
 from backstay.blobs.wrappers.cache import CachingStore
 from backstay.durable import LocalDisk, durable_file, nameless_file, pacing, room, write_durable
 from backstay.durable.etcd_disks import etcd_devices
-from backstay.durable.eviction import eviction_limit, limit_in
+from backstay.durable.eviction import SettingsFile, eviction_limit, limit_in
 from backstay.durable.nameless_file import DrillDisk, NamelessFile
 from backstay.durable.os_errors import RoomRefusedError
 from backstay.host.local import LocalHost
 from backstay.recover.lock import exclusive
-from backstay.runtime.memory import available_memory
+from backstay.runtime.memory import available_memory, is_in_memory
 from backstay.store.durable.disk import LocalStoreDisk
 
 MIB = 1 << 20
@@ -173,12 +174,43 @@ def test_etcd_is_found_by_its_log_or_by_its_database() -> None:
     [
         (["# nodefs.available: 50%"], 15),
         (['evictionHard:\n  nodefs.available: "5%"\n  imagefs.available: 7Gi'], 7),
-        (['{"nodefs.available": "30%"}', "--eviction-hard=memory.available<9Gi,nodefs.available<2%"], 2),
-        (["nodefs.available: 0%\nimagefs.available: 100%"], 0),
+        (['{"evictionHard": {"nodefs.available": "30%"}}'], 30),
+        (
+            [
+                "evictionHard: {nodefs.available: 30%}",
+                'ARGS="--eviction-hard=memory.available<9Gi,nodefs.available<2%"',
+            ],
+            2,
+        ),
+        (["kubelet-arg:\n- eviction-hard=imagefs.available<3%\n- eviction-minimum-reclaim=imagefs.available=9%"], 3),
+        (["evictionHard: {nodefs.available: 0%, imagefs.available: 100%}"], 0),
+        (["evictionHard: {nodefs.available: 5%}\nevictionMinimumReclaim: {nodefs.available: 10%}"], 5),
+        (["evictionHard: {memory.available: 500Mi}"], 0),
+        (["evictionHard: {memory.available: 500Mi}\nmergeDefaultEvictionSettings: true"], 15),
+        (["evictionHard: {nodefs.available: 9%}", "evictionHard: {memory.available: 500Mi}"], 9),
+        (["evictionSoft: {nodefs.available: 20%}"], 20),
+        (["evictionHard: {"], 15),
     ],
 )
 def test_the_limit_for_eviction_is_the_configured_one(settings: list[str], gibibytes: int) -> None:
-    assert limit_in(settings, 100 * GIB, 15) == gibibytes * GIB
+    files = [SettingsFile(text, is_drop_in=number > 0) for number, text in enumerate(settings)]
+    assert limit_in(files, 100 * GIB, 15) == gibibytes * GIB
+
+
+def test_a_python_without_memfd_create_keeps_a_file_in_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(os, "memfd_create", raising=False)
+    with NamelessFile(tmp_path) as file:
+        assert is_in_memory(file.fileno()) and not os.get_inheritable(file.fileno())
+
+
+def test_a_drill_gets_an_ordinary_file_on_a_disk_without_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise OSError(errno.EPERM, "Operation not permitted")
+
+    monkeypatch.setattr(Path, "symlink_to", refuse)
+    with DrillDisk() as disk, open(disk.create(tmp_path / "db", 0o600), "wb") as file:
+        file.write(b"pages")
+    assert (tmp_path / "db").read_bytes() == b"pages"
 
 
 def test_only_a_node_has_a_limit_for_eviction(tmp_path: Path) -> None:

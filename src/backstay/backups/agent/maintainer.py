@@ -109,12 +109,12 @@ def maintain(
 def _maintain_copy(
     name: str, opened: OpenMaintainableCopy, promised: Promised, memory: CopyMemory, now: datetime
 ) -> MaintenanceOutcome:
-    """A drill without room must not stop the rest: the deletion of expired backups may be what makes room."""
+    """A drill without room or memory must not stop the rest: the deletion of expired backups may be what makes room."""
     rebuild = wants_rebuild(promised, memory, now)
     no_room = None
     try:
         result = opened.maintain(now, rebuild=rebuild, within=promised.verified_within)
-    except errors.TargetFull as problem:
+    except (errors.TargetFull, errors.MemoryExhausted) as problem:
         if not rebuild:
             raise
         no_room = problem

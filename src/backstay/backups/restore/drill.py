@@ -19,7 +19,7 @@ from backstay.backups.restore.drill_times import DrillTimes, remember_times
 from backstay.backups.restore.drilled_files import remember_drilled
 from backstay.backups.restore.server_check import ServerAnswer, ask, count_restored, unasked
 from backstay.cluster.etcd_binary import HOW_TO_GET_ETCD, EtcdProgram
-from backstay.cluster.quarantine import quarantined
+from backstay.cluster.quarantine import MORE_MEMORY, quarantined
 from backstay.durable import Disk, require_room, scratch_directory, scratch_place
 from backstay.durable.nameless_file import DrillDisk
 from backstay.durable.room import LOG_FILE_BYTES, MOVE_SCRATCH
@@ -29,6 +29,7 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.hashkv import HashKV
 from backstay.runtime.clock import Clock
 from backstay.runtime.malloc import give_memory_back
+from backstay.runtime.memory import available_memory
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import Unpacking
@@ -36,7 +37,7 @@ from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.restore import Changes, RestorePlan, RestoreResult, Target
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
-from backstay.text.values import Revision
+from backstay.text.values import Revision, size_text
 
 MEMBER_NAME = "default"
 
@@ -120,6 +121,8 @@ def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress
         )  # fmt: skip
 
 
+_ETCD_MEMORY_BYTES = 64 << 20
+_INDEX_BYTES_PER_KEY = 400
 _CHECKS = {
     errors.TRAILER_MISMATCH: "SHA-256 of the file",
     errors.SNAPSHOT_INVALID: "pages and records of the file",
@@ -192,6 +195,18 @@ def _require_room_for_servers(options: DrillOptions, scratch: Path, database_byt
         require_room(scratch, needed, "the drill", next_step=MOVE_SCRATCH, can_wait=True)
 
 
+def _require_memory(keys: int) -> None:
+    """etcd keeps an index of all keys in memory. The kernel can drop the pages of its database, so they do not count."""
+    needed = _ETCD_MEMORY_BYTES + _INDEX_BYTES_PER_KEY * keys
+    available = available_memory()
+    if 0 < available < needed:
+        raise errors.MEMORY_EXHAUSTED.error(
+            "there is too little memory for the etcd of a drill",
+            why=f"about {size_text(needed)} are needed, and {size_text(available)} are available",
+            next_step=MORE_MEMORY,
+        )
+
+
 def _times(watch: _Stopwatch, result: RestoreResult) -> DrillTimes:
     seconds = {phase.name: phase.seconds for phase in watch.phases}
     return DrillTimes(
@@ -253,6 +268,7 @@ def _ask(
 ) -> tuple[tuple[ServerAnswer, ...], tuple[str, ...]]:
     """Start the server and compare its content. If it requires a user, the result has a note instead."""
     assert options.program is not None
+    _require_memory(sum(resources.values()))
     with quarantined(options.program, data_dir, scratch / "etcd.log", clock, name=MEMBER_NAME) as etcd:
         watch.add("start", etcd.seconds_to_ready)
         reached = _with_user(etcd.options, options)

@@ -8,13 +8,12 @@ from pathlib import Path
 
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import require_room
+from backstay.durable.room import SCRATCH_PER_BYTE
 from backstay.policy.archive import room_for_backups
 from backstay.policy.retention.policy import EXTRA_KEPT, Policy
 from backstay.repository import object_names
 from backstay.repository.repository import Repository
 
-_SCRATCH_PER_BYTE = 3
-"""A backup with its drill takes up to so many times the database as scratch space."""
 _WHAT = "the next scheduled backups, which come first"
 
 
@@ -32,5 +31,5 @@ def require_spare_room(
     needed = room_for_backups(policy, [base.size for base in bases], max(policy.all_within, EXTRA_KEPT))
     with suppress(OSError):
         if scratch is not None and os.stat(scratch).st_dev == directory.stat().st_dev:
-            needed += _SCRATCH_PER_BYTE * database_bytes
+            needed += SCRATCH_PER_BYTE * database_bytes
     require_room(directory, needed, _WHAT, can_wait=True)

@@ -11,6 +11,7 @@ from backstay.doctor.facts import ClosedPath, Facts
 from backstay.doctor.repairs.steps import MakeDirectory, Repair, SetAccess, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.vitals.history import forecast
+from backstay.durable.room import SCRATCH_PER_BYTE
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
 from backstay.errors.unknown import known
@@ -216,10 +217,12 @@ def space(facts: Facts) -> Iterator[Finding]:
         subject = f"data directory {facts.data_dir}" if disk == facts.data_disk else "write-ahead log"
         if disk.is_read_only:
             yield DISK_READ_ONLY.at(subject, f"{disk.mount_point} ({disk.file_system}) is read-only")
-        if (trend := _forecast(disk, facts)) or disk.available < _low_bytes(disk):
+        if (trend := _forecast(disk, facts)) or disk.available < _low_bytes(disk, facts):
             left = f"{size_text(disk.available)} of {size_text(disk.total)} left on {disk.mount_point}"
             if disk.eviction_limit and disk.available >= FULL_BYTES:
                 left += f"; the kubelet evicts pods below {size_text(disk.eviction_limit)}"
+                if (needed := _backup_bytes(facts)) > EVICTION_MARGIN_SHARE * disk.total:
+                    left += f", and a backup may take {size_text(needed)} for a while"
             yield (DISK_FULL if disk.available < FULL_BYTES else DISK_LOW).at(
                 subject, "; ".join(filter(None, (left, trend)))
             )
@@ -287,8 +290,15 @@ def largest_directories(facts: Facts) -> Command:
     return suggest(READ_ONLY, "sudo du -xh -d 3 {} | sort -h | tail -20", _mount_point(full))
 
 
-def _low_bytes(disk: DiskSpace) -> float:
-    return max(FULL_BYTES, LOW_SHARE * disk.total, disk.eviction_limit + EVICTION_MARGIN_SHARE * disk.total)
+def _low_bytes(disk: DiskSpace, facts: Facts) -> float:
+    """A backup does not yield to the kubelet's limit, so people must hear of it before one can cross it."""
+    margin = max(EVICTION_MARGIN_SHARE * disk.total, _backup_bytes(facts) if disk.eviction_limit else 0)
+    return max(FULL_BYTES, LOW_SHARE * disk.total, disk.eviction_limit + margin)
+
+
+def _backup_bytes(facts: Facts) -> int:
+    statuses = facts.live.statuses if facts.live is not None else ()
+    return SCRATCH_PER_BYTE * max((status.database_size_bytes for _, status in statuses), default=0)
 
 
 def _forecast(disk: DiskSpace, facts: Facts) -> str:

@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import ssl
 import subprocess
 import tempfile
 import threading
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 from backstay import errors
 from backstay.kube.api_server.kubeconfig import Access, Plugin
+from backstay.runtime.memory import create_in_memory
 from backstay.runtime.small_files import read_small
 
 _PLUGIN_SECONDS = 60.0
@@ -100,16 +101,14 @@ def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
 @contextlib.contextmanager
 def _as_file(text: str) -> Iterator[str]:
     """A file with `text`, because `ssl` reads keys from files only. On Linux it exists only in memory."""
-    if hasattr(os, "memfd_create"):
-        with open(os.memfd_create("client"), "w", encoding="utf-8") as memory:
-            memory.write(text)
-            memory.flush()
-            yield f"/proc/self/fd/{memory.fileno()}"
-        return
-    with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
-        file.write(text)
-        file.flush()
-        yield file.name
+    with contextlib.ExitStack() as stack:
+        try:
+            memory = stack.enter_context(open(create_in_memory("client"), "wb"))
+            path = f"/proc/self/fd/{memory.fileno()}"
+        except OSError:
+            path = stack.enter_context(tempfile.NamedTemporaryFile()).name
+        Path(path).write_text(text, encoding="utf-8")
+        yield path
 
 
 def _reason(problem: Exception) -> str:

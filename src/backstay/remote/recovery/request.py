@@ -17,6 +17,7 @@ from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import Sources
+from backstay.runtime.memory import create_in_memory
 from backstay.telemetry.redaction import register_variables
 from backstay.verdict.source_options import SourceOptions
 
@@ -82,7 +83,7 @@ def source_request(
 def _file_in_memory(identity: str, session: Session) -> str:
     if identity == IDENTITY_WORD:
         return identity
-    descriptor = os.memfd_create("identity")
+    descriptor = create_in_memory("identity")
     session.until_exit.callback(os.close, descriptor)
     os.fchmod(descriptor, 0o600)
     os.write(descriptor, identity.encode())

@@ -152,7 +152,7 @@ def _own_lines(own: OwnMaintenance | None) -> list[str]:
     if own is None:
         return []
     lines = [] if own.drill_failure is None else [f"drill failed: {own.drill_failure}"]
-    if isinstance(own.drill_failure, errors.TargetFull):
+    if isinstance(own.drill_failure, errors.TargetFull | errors.MemoryExhausted):
         lines = [f"no drill: {own.drill_failure}; {own.drill_failure.next_step}"]
     if (drilled := own.drilled) is not None:
         server = drilled.engine.rpartition(", ")[2]
