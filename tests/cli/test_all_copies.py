@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from backstay import errors
 from backstay.blobs.local import LocalStore
 from backstay.testing import Etcd
 from tests.support.backups.format_1 import creating_format_1
@@ -157,7 +158,10 @@ def test_a_loss_after_a_held_backup_is_reported_in_every_copy_and_stops_its_dele
     site.type("backup")  # as released, an earlier break is no warning of this backup
     site.type(f"hold remove {held} --reason done")
     assert [one["repositories"] for one in site.json("hold list")] == [PLACES]
-    assert "the last one before a loss of data" in site.type(f"delete {held} --yes", 9)
+    refusal = site.type(f"delete {held} --yes", 9)
+    assert "the last one before a loss of data" in refusal
+    site.paste(refusal, "hold remove")
+    site.type(f"delete {held} --yes")
 
 
 def test_a_copy_that_is_away_is_named_and_the_printed_commands_make_up_for_it(site: Site) -> None:
@@ -178,6 +182,36 @@ def test_a_copy_that_is_away_is_named_and_the_printed_commands_make_up_for_it(si
         assert "far,files" in site.type("list", 8)
     site.type("backup")
     site.type("status")
+
+
+def test_plain_files_on_a_share_that_is_not_mounted_count_as_away(site: Site) -> None:
+    assert "not listed" not in site.type("list"), "a new folder is empty too"
+    first = site.nights()
+    site.nights()
+    site.type(f"delete {first} --yes")
+    with site.without("files"):
+        (site.root / "files").mkdir()
+        assert site.json(f"delete {first} --yes", 3)["failed"] == ["files"]
+        assert "files did not get the hold" in site.type("hold add --reason audit", 3)
+        said = site.type(f"retention undelete {first}", 3)
+    site.paste(said, "retention undelete")
+    assert list(site.copies(first)) == PLACES
+
+
+def test_a_repeated_hold_warns_until_the_storage_has_locked_it(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise errors.STORAGE_DENIED.error("this key may not lock")
+
+    site.nights()
+    config = site.hosts.config
+    config.write_text(config.read_text().replace("[repositories.far]", "[repositories.far]\nlock = true"))
+    with monkeypatch.context() as patch:
+        patch.setattr(LocalStore, "lock", refuse)
+        site.type("hold add --reason audit", 3)
+        assert "may not lock" in site.type("hold add --reason audit", 3)
+    site.type("hold add --reason audit")
+    (hold,) = site.json("hold list far")
+    assert LocalStore(site.root / "far").locked_until(f"holds/{hold['id']}")
 
 
 def test_the_list_keeps_the_json_of_the_first_repository_and_counts_every_byte(site: Site) -> None:

@@ -88,9 +88,11 @@ class AllCopies:
 
     def configured_cluster(self, name: str, cluster: str) -> Cluster | None:
         """`cluster` in backstay.toml, if it uses the place `name`."""
+        return next((one for one in self._clusters_using(name) if one.name == cluster), None)
+
+    def _clusters_using(self, name: str) -> Sequence[Cluster]:
         named = self._entry(name)
-        clusters = () if named is None else named.configuration.clusters_of(named.entry.name)
-        return next((one for one in clusters if one.name == cluster), None)
+        return () if named is None else named.configuration.clusters_of(named.entry.name)
 
     @cached_property
     def backups(self) -> list[Backup]:
@@ -145,10 +147,10 @@ class AllCopies:
         def add(place: Place, copies: list[BackupCopy]) -> tuple[Hold, Sequence[Finding]]:
             """A command that is repeated for a place that was away must not add a second hold in the others."""
             existing = () if self._location else place.holds()
-            for one in existing:
-                if (one.points, one.reason, one.until, one.release) == ((copies[0].id,), reason, until, None):
-                    return one, ()
-            return place.add_hold(copies[0], hold)
+            wanted = (copies[0].id,), reason, until, None
+            same = (one for one in existing if (one.points, one.reason, one.until, one.release) == wanted)
+            stored = next(same, None) or place.add_hold(copies[0], hold)
+            return stored, place.protect_holds()  # which may have failed the first time
 
         results = self.run_on([backup], add)
         holds = {name: stored for name, (stored, _) in results.items()}
@@ -245,13 +247,15 @@ class AllCopies:
         access = self._accesses[name]
         with opened_plain_destination(self.location_of(name), access, self._retries(name)) as destination:
             store = destination.store if self._may_write else ReadOnlyStore(destination.store)
-            yield PlainPlace(
+            place = PlainPlace(
                 name=name,
                 destination=replace(destination, store=store),
                 state_directory=access.state_directory,
                 rules=partial(self._plain_rules, name),
                 now=SystemClock().now(),
             )
+            place.require_present(cluster.name for cluster in self._clusters_using(name))
+            yield place
 
     def _retries(self, name: str) -> RetryPolicy | None:
         return None if name == self.names[0] else _FEW_RETRIES

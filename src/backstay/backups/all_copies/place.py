@@ -56,8 +56,11 @@ class Place(Protocol):
     def holds(self) -> Sequence[Hold]:
         """All holds, oldest first."""
 
-    def add_hold(self, copy: BackupCopy, hold: Hold) -> tuple[Hold, Sequence[Finding]]:
-        """Store `hold` for `copy`. Returns it as it is stored, and a finding if it could not be locked."""
+    def add_hold(self, copy: BackupCopy, hold: Hold) -> Hold:
+        """Store `hold` for `copy`. Returns it as it is stored."""
+
+    def protect_holds(self) -> Sequence[Finding]:
+        """Guard the holds against the removal of their files. Returns a finding if they could not be locked."""
 
     def release_hold(self, hold: Hold, reason: str) -> Hold:
         """End a hold. Returns it with its release."""

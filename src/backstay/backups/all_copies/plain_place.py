@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 
+from backstay import errors
 from backstay.backups.all_copies.backups import BackupCopy, State
 from backstay.backups.all_copies.place import ArchivedChanges, Rules, end_of_locks, kept_backups
 from backstay.backups.plain.destination import Destination, Held, examine, flaw_of_bytes, uncompared_files
@@ -17,6 +18,7 @@ from backstay.backups.plain.gaps import gap_findings
 from backstay.backups.plain.holds import read_hold
 from backstay.backups.plain.notes import Notes
 from backstay.backups.plain.origin import Origin
+from backstay.backups.plain.vanished_backups import vanished_findings
 from backstay.backups.retention.confirmed_marks import confirm_marks, confirmed_marks
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
@@ -48,6 +50,21 @@ class PlainPlace:
 
     def _notes(self) -> Notes:
         return Notes(self.destination.store)
+
+    def _last_backups(self, cluster: str) -> LastBackups:
+        return LastBackups(self.state_directory, cluster, self.destination.store.location, LocalDisk())
+
+    def require_present(self, clusters: Iterable[str]) -> None:
+        """Raise `STORAGE_ABSENT` if the files of these `clusters` have vanished: a share that is not mounted still has them."""
+        store = self.destination.store
+        names = [blob.name for blob in store.list(PREFIX)]
+        if any(vanished_findings(self.name, names, self._last_backups(cluster)) for cluster in clusters):
+            raise errors.STORAGE_ABSENT.error(
+                "none of the backups that this host has stored is there",
+                where=store.location,
+                why="its disk or share may not be mounted",
+                next_step="mount it; if you have removed the files, make a new backup",
+            )
 
     def copies(self) -> list[BackupCopy]:
         notes = self._notes()
@@ -88,10 +105,13 @@ class PlainPlace:
                 )
         return sorted(holds, key=lambda hold: hold.time)
 
-    def add_hold(self, copy: BackupCopy, hold: Hold) -> tuple[Hold, Sequence[Finding]]:
+    def add_hold(self, copy: BackupCopy, hold: Hold) -> Hold:
         stored = replace(hold, points=(copy.id,))
         self._notes().add_hold(stored)
-        return stored, ()
+        return stored
+
+    def protect_holds(self) -> Sequence[Finding]:
+        return ()
 
     def release_hold(self, hold: Hold, reason: str) -> Hold:
         if hold.id.endswith(HOLD_SUFFIX):
@@ -114,7 +134,7 @@ class PlainPlace:
         rules = self.rules(cluster)
         limit = MAX_KEY_LOSS if rules is None else rules.max_key_loss
         origin = Origin(name=cluster)
-        remembered = LastBackups(self.state_directory, cluster, self.destination.store.location, LocalDisk()).read()
+        remembered = self._last_backups(cluster).read()
         return kept_backups(gap_findings(examine(self.destination, origin), self.name, origin, remembered, limit))
 
     def locked_until(self, copy: BackupCopy) -> datetime | None:

@@ -116,8 +116,8 @@ class RepositoryPlace:
     def holds(self) -> Sequence[Hold]:
         return read_holds(self.repository)
 
-    def add_hold(self, copy: BackupCopy, hold: Hold) -> tuple[Hold, Sequence[Finding]]:
-        stored = put_hold(
+    def add_hold(self, copy: BackupCopy, hold: Hold) -> Hold:
+        return put_hold(
             self.repository,
             [_point(copy)],
             hold.reason,
@@ -126,8 +126,10 @@ class RepositoryPlace:
             now=hold.time,
             entropy=lambda _: bytes.fromhex(hold.id),  # so that it has one id in all places
         )
+
+    def protect_holds(self) -> Sequence[Finding]:
         self.state.keep_holds(self.repository)
-        return stored, lock_held(self.repository, self.now) if self.locks else ()
+        return lock_held(self.repository, self.now) if self.locks else ()
 
     def release_hold(self, hold: Hold, reason: str) -> Hold:
         key = self.state.maintaining_key()

@@ -188,7 +188,7 @@ def refusal(copies: AllCopies, plans: Mapping[str, DeletionPlan], repository: st
             step = advice("if nobody needs it, run `backstay hold remove {} --reason TEXT` first", hold)
         case Protection.LOSS:
             why = f"{subject} is held, because it is the last one before a loss of data"
-            step = _step_after_loss(first)
+            step = _step_after_loss(first, repository)
         case Protection.LOCK:
             assert first.until is not None
             why = f"the storage has locked {subject} until {moment(first.until)}"
@@ -199,12 +199,13 @@ def refusal(copies: AllCopies, plans: Mapping[str, DeletionPlan], repository: st
     return errors.BACKUP_PROTECTED.error(f"nothing was deleted: {why}", where=", ".join(places), next_step=step)
 
 
-def _step_after_loss(obstacle: Obstacle) -> str:
+def _step_after_loss(obstacle: Obstacle, repository: str) -> str:
     copy = obstacle.copy
     if obstacle.hold is None:
         release = suggest(OWN, "backstay hold remove {} --reason TEXT", copy.place)
     else:
-        release = suggest(OWN, "backstay hold remove {} {} --reason TEXT", copy.place, obstacle.hold.id)
+        hold = arguments(filter(None, (repository, obstacle.hold.id)))
+        release = suggest(OWN, "backstay hold remove {} --reason TEXT", hold)
     return advice("see the loss with `backstay status`; if nobody needs that data, run `{}` first", release)
 
 
