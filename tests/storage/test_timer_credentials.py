@@ -78,6 +78,13 @@ def test_a_bucket_that_refuses_the_saved_key_is_not_added(host: Host, server: S3
     assert not Path("recovery-far.txt").exists()
 
 
+def test_a_trial_gives_its_key_to_no_real_backups_that_run_without_systemd(host: Host, server: S3Server) -> None:
+    host.variables.parent.mkdir(parents=True)
+    host.type(f"config init --to near {host.variables.with_name('backstay.toml')}")
+    host.type(f"config init --to {host.bucket} trial.toml", **server.environment)
+    assert not host.variables.exists()
+
+
 def test_without_root_the_next_command_passes_the_key_through_sudo(
     host: Host, server: S3Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -17,6 +17,7 @@ from backstay.resolve.deployments import deployment_from
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.saved_credentials import CREDENTIALS
 from backstay.resolve.unit_variables import VariablesFile
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.telemetry import Reporter
 
 
@@ -29,7 +30,7 @@ class TimerCredentials:
         deployment = deployment_from(configuration, cluster)
         self._given = needed_variables(deployment, access.environment)
         self._file = VariablesFile(access.root, cluster.name)
-        in_use = installed_options(cluster.name, access.root / UNITS).config or config
+        in_use = _configuration_in_use(cluster.name, access.root) or config
         is_own = os.path.realpath(in_use) == os.path.realpath(config)  # a trial must not change the real backups
         self._may_save = bool(self._given) and is_own and self._file.is_writable
 
@@ -73,6 +74,12 @@ class TimerCredentials:
         except errors.BackstayError:
             return False
         return True
+
+
+def _configuration_in_use(cluster: str, root: Path) -> str:
+    """The backstay.toml of the units, or else that of the host, with which `run` may be running; empty if there is neither."""
+    system = root / SYSTEM_CONFIGURATION.relative_to("/")
+    return installed_options(cluster, root / UNITS).config or (str(system) if os.path.exists(system) else "")
 
 
 def _has_other_login(scheme: str, variables: Mapping[str, str], future: Mapping[str, str]) -> bool:
