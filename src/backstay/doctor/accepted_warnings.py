@@ -12,8 +12,11 @@ NEVER_ACCEPTED = {
         *("copy-behind", "copy-unreachable", "archive-behind", "archive-failing"),
         *("backup-unreadable", "backup-incomplete", "keys-changed", "snapshot-stale"),
     ),
-    "it reports lost data": ("history-break", "keys-gone", "backup-ahead", "points-vanished", "points-disputed"),
-    "it means that doctor could not look": ("check-not-run", "checks-unfinished", "permission-missing"),
+    "it reports lost data": (
+        *("history-break", "keys-gone", "backup-ahead", "backup-uncompared"),
+        *("points-vanished", "points-disputed", "archive-gap"),
+    ),
+    "it means that doctor could not look": ("check-not-run", "checks-unfinished", "permission-missing", "mount-silent"),
 }
 """The codes that are no errors, but still forbid an all-clear, by their reason."""
 

@@ -15,8 +15,8 @@ from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
 from backstay.doctor.service import doctor_on, etcd_log, is_pod_address, restart_steps
 from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
-from backstay.errors.unknown import Unknown
-from backstay.history.holds import LossFinding
+from backstay.errors.unknown import Unknown, known
+from backstay.history.holds import KeptBackup, LossFinding
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.recover.bootstrap.survivors import NO_LOG, Survivor
@@ -165,8 +165,8 @@ def _doctor_on(member: MemberState, facts: Facts) -> Command:
 
 
 def _host_of(member: MemberState, facts: Facts) -> str:
-    known = (peer.host for peer in facts.peers if peer.name == member.name)
-    return next(known, "") or host_of(next(iter(member.peer_urls), member.url)) or member.name
+    hosts = (peer.host for peer in facts.peers if peer.name == member.name)
+    return next(hosts, "") or host_of(next(iter(member.peer_urls), member.url)) or member.name
 
 
 def join(facts: Facts, member: MemberState) -> Advice:
@@ -263,6 +263,8 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
             "stop this etcd, which serves nobody but locks its database; then run doctor again", etcd_log(facts)
         )
     why = "this writes a new directory, and leaves the old one as it is"
+    if facts.own_answer is not None and _held_before_losses(facts):  # the newest file has only what etcd serves anyway
+        return _restore_from_repository(facts, target, why)
     if source is None and facts.newest_backup is not None:
         task = (
             f"neither the data of this member nor {facts.newest_backup.path} is known to contain the other: choose one"
@@ -289,7 +291,7 @@ def _restore_from_repository(facts: Facts, target: Path, note: str) -> Advice:
     """After a loss, the newest backup may be that of the emptied etcd. The data is in the backup that the loss has held."""
     if isinstance(facts.breaks, Unknown):
         return facts.breaks
-    held = [found.kept for found in facts.breaks if isinstance(found, LossFinding) and found.kept is not None]
+    held = _held_before_losses(facts)
     if not held:
         return suggest(OWN, "sudo backstay restore {} --to {}/", facts.repositories[0], target, note=note)
     kept = min(held, key=lambda backup: (backup.until, backup.is_plain))
@@ -297,6 +299,10 @@ def _restore_from_repository(facts: Facts, target: Path, note: str) -> Advice:
         return suggest(OWN, "sudo backstay restore {} --to {}/", kept.source, target, note=note)
     repository = kept.source.removesuffix(f"@{kept.name}")
     return suggest(OWN, "sudo backstay restore {} --at {} --to {}/", repository, kept.name, target, note=note)
+
+
+def _held_before_losses(facts: Facts) -> list[KeptBackup]:
+    return [found.kept for found in known(facts.breaks) if isinstance(found, LossFinding) and found.kept is not None]
 
 
 def ask_the_others(facts: Facts) -> Decision:

@@ -32,6 +32,13 @@ def test_a_failed_backup_stays_although_doctor_shows_it_as_a_warning(code: str) 
     assert worst(diagnose_with(ALL, failed, list(catalogue())).findings) is Severity.WARNING
 
 
+@pytest.mark.parametrize("code", ["backup-uncompared", "archive-gap", "mount-silent"])
+def test_lost_data_and_a_place_that_was_not_examined_forbid_an_all_clear(code: str) -> None:
+    load_findings()
+    troubled = facts(backup_troubles=(catalogue()[code].at("far", "something is missing", remedy="look for it"),))
+    assert [finding.code for finding in diagnose_with(ALL, troubled, [code]).findings] == [code]
+
+
 @pytest.mark.parametrize("code", ["certificate-expires-soon", "mode-too-open", "slow-disk"])
 def test_an_accepted_warning_is_listed_and_is_no_cause(code: str) -> None:
     diagnosis = diagnose_with(ALL, replace(TRIGGERS[code](), accepted_codes=(code,)))

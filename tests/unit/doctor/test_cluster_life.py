@@ -198,6 +198,14 @@ def test_a_restore_by_hand_names_the_backup_from_before_the_loss() -> None:
     assert str(advised).startswith("sudo backstay restore near --at 5d1c-7 --to ")
 
 
+def test_a_plain_file_of_the_emptied_etcd_is_not_named_for_a_restore_by_hand() -> None:
+    seen = replace(down(kind=InstallationKind.SETTINGS_FILE, manifest=None), live=facts().live, stored=None)
+    assert seen.newest_backup is not None
+    kept = KeptBackup(name="good.db", source="/backup/good.db", since=seen.now, until=seen.now, is_plain=True)
+    loss = LossFinding.of(HISTORY_BREAK.at("files", "emptied"), kept)
+    assert str(restore_alone(replace(seen, breaks=(loss,)))).startswith("sudo backstay restore /backup/good.db --to ")
+
+
 @pytest.mark.parametrize(
     ("message", "advice"),
     [
