@@ -18,6 +18,7 @@ from backstay.backups.retention import sweep
 from backstay.blobs import open_store
 from backstay.cli.app import run
 from backstay.host import systemd
+from backstay.repository.object_names import parse_batch
 from tests.support.backups.stored_values import files_with
 from tests.support.commands.terminal import COLUMNS, on_a_terminal, terminal_here
 from tests.support.etcd.etcd_process import EtcdProcess
@@ -123,14 +124,17 @@ def test_no_job_of_the_second_week_fails_or_sends_an_alert(
 
         person.type("hold remove before-upgrade --reason done")
         said = person.type(f"delete {leaked} --yes")
+        assert "The archive's files have each value" in " ".join(said.split())
         person.paste(said, "backup")
         person.paste(said, "delete", "y\n")
         with closing(open_store(bucket, CREDENTIALS)) as store:
-            assert files_with(b"the leaked password", store, tmp_path / "usb/operator.key")
+            before = files_with(b"the leaked password", store, tmp_path / "usb/operator.key")
+            archived = set(filter(parse_batch, before))
+            assert before > archived
             tomorrow = datetime.now(UTC) + timedelta(hours=25)
             monkeypatch.setattr(sweep, "plan_sweep", partial(at_time, sweep.plan_sweep, tomorrow))
             person.type("retention sweep far")
-            assert not files_with(b"the leaked password", store, tmp_path / "usb/operator.key")
+            assert files_with(b"the leaked password", store, tmp_path / "usb/operator.key") == archived
         person.type("verify far --all --level rebuilt -i usb/operator.key")
 
         person.type("deploy systemd --remove")
