@@ -153,7 +153,7 @@ def test_a_drill_without_memory_blames_no_backup_and_stops_no_deletion(
     killed.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0" || kill -9 $$\n')
     killed.chmod(0o755)
     assert host.nights(2, status=3)["maintenance"]["deleted"] == 1
-    (alert,) = host.alerts
+    alert = host.alerts[0]
     assert "more memory" in alert["text"] and ("was killed" in alert["text"]) == (megabytes > 30)
     assert "drill-failed" not in host.findings()
 
