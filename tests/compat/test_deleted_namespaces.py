@@ -15,17 +15,10 @@ import pytest
 
 from backstay import errors
 from backstay.backups.agent.repository_destination import OpenRepositoryCopy
-from backstay.cli.commands.console.site import made_site
-from backstay.cli.output.reporter import Reporting
 from backstay.etcd import Client, ConnectionOptions
-from backstay.kube.objects import Settings
-from backstay.resolve.connection_options import resolve
-from backstay.resolve.repositories import Access
-from backstay.resolve.sources import Sources
 from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.console.console_pages import follow
-from tests.support.console.console_server import served
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.hosts.kubelet import ControlPlane
@@ -69,9 +62,7 @@ def set_up(hosts: TimerHosts, cluster: Namespaces, *, keeps_changes: bool = Fals
 
 def console_pages(hosts: TimerHosts, host: str = "cp1") -> list[str]:
     """The text of the first page, and of that about changes."""
-    environment = hosts.environment(host)
-    sources = Sources(resolve({}, {}), Access.from_arguments((), environment))
-    with served(made_site("near", sources, Settings(), Reporting()), environment) as console:
+    with hosts.console(host=host) as console:
         return [follow(console, page) for page in ("/etcd", "/etcd/changes")]
 
 
@@ -118,8 +109,11 @@ def test_without_a_key_each_host_restores_only_what_it_has_saved_itself(hosts: T
         assert "key-unavailable" in hosts.type("kube", "restore", "near", "-n", name, "--dry-run", host=host).err
 
 
-def test_days_later_all_give_one_answer_with_or_without_a_key(hosts: TimerHosts, cluster: Namespaces) -> None:
-    set_up(hosts, cluster, keep_daily=2)
+@pytest.mark.parametrize("keep_daily", [2, 7], ids=["an archive that is too short", "the archive"])
+def test_days_later_all_give_one_answer_with_or_without_a_key(
+    hosts: TimerHosts, cluster: Namespaces, keep_daily: int
+) -> None:
+    set_up(hosts, cluster, keeps_changes=True, keep_daily=keep_daily)
     cluster.delete("production")
     hosts.timer()
     for _ in range(6):
@@ -244,7 +238,7 @@ def test_recover_names_an_extra_backup_and_falls_back_beyond_their_damaged_base(
     assert any(f"--at {nightly['id']}" in notice for notice in notices)
 
 
-def test_a_definition_is_saved_and_listed_without_a_notice(hosts: TimerHosts, cluster: Namespaces) -> None:
+def test_a_definition_is_saved_and_listed_with_a_notice(hosts: TimerHosts, cluster: Namespaces) -> None:
     definition = "apiextensions.k8s.io/customresourcedefinitions/cars.example.com"
     cluster.put(made("CustomResourceDefinition", "cars.example.com", "apiextensions.k8s.io/v1"))
     set_up(hosts, cluster)
@@ -254,15 +248,20 @@ def test_a_definition_is_saved_and_listed_without_a_notice(hosts: TimerHosts, cl
     cluster.remove(definition)
     assert "extra_backup" in hosts.timer()
     (listed,) = hosts.listed()
-    assert listed["objects"] == 2 and "restore crd/cars.example.com" in listed["restore"] and not hosts.alerts
+    assert listed["objects"] == 2 and "restore crd/cars.example.com" in listed["restore"] and len(hosts.alerts) == 1
 
 
-def test_an_extra_backup_does_not_split_a_mass_deletion(hosts: TimerHosts, cluster: Namespaces) -> None:
-    set_up(hosts, cluster)
+@pytest.mark.parametrize("keeps_changes", [False, True])
+def test_a_run_in_between_does_not_split_a_mass_deletion(
+    hosts: TimerHosts, cluster: Namespaces, *, keeps_changes: bool
+) -> None:
+    set_up(hosts, cluster, keeps_changes=keeps_changes)
     for number in range(8):
         cluster.delete(f"team-{number}")
         if number == 3:
-            assert "extra_backup" in hosts.timer()
+            assert ("extra_backup" in hosts.timer()) != keeps_changes
+            hosts.wait(hours=1)
+            hosts.timer()
     hosts.timer(status=3)
     status = hosts.type("status")
     assert status.status == 3 and "(24 objects) were deleted" in status.out and "DELETED" not in status.out
@@ -395,13 +394,16 @@ def test_a_plain_copy_alone_saves_the_last_state(hosts: TimerHosts, cluster: Nam
 
 @pytest.mark.parametrize("is_running", [True, False])
 def test_only_a_running_archive_makes_the_extra_backup_needless(
-    hosts: TimerHosts, cluster: Namespaces, monkeypatch: pytest.MonkeyPatch, *, is_running: bool
+    hosts: TimerHosts, cluster: Namespaces, *, is_running: bool
 ) -> None:
-    set_up(hosts, cluster)
-    hosts.config.write_text(hosts.config.read_text().replace("keep_daily", 'archive = "7d"\nkeep_daily'))
-    stopped = hosts.now()
-    monkeypatch.setattr(OpenRepositoryCopy, "archived", lambda _: hosts.now() if is_running else stopped)
+    set_up(hosts, cluster, keeps_changes=True)
+    hosts.timer()
+    with_service = re.sub(r"(?m)^keep_changes.*", "", hosts.config.read_text())
     cluster.delete("production")
+    if is_running:  # a run that does not look writes the same batch as the service
+        hosts.configure("notice_deletions = false")
+        hosts.timer()
+    hosts.config.write_text(with_service.replace("keep_daily", 'archive = "7d"\nkeep_daily'))
     assert "extra_backup" not in hosts.timer()
     hosts.wait(seconds=110)
     assert ("extra_backup" in hosts.timer()) != is_running

@@ -47,7 +47,7 @@ def test_one_notice_arrives_and_its_command_restores_the_last_state_also_six_day
         )
         hosts.variables["KUBECONFIG"] = str(plane.path(PKI) / "administrator.conf")
         hosts.wait(days=8)  # the age of the namespaces
-        hosts.set_up(cli.connection, HOSTS)
+        hosts.set_up([*cli.connection, "--no-archive"], HOSTS)
 
         def delete_and_forget(name: str, first: str) -> str:
             cli.kubectl("-n", name, "create", "secret", "generic", "today", "--from-literal=key=1234")

@@ -1,21 +1,64 @@
-"""The deleted namespaces and definitions on the first page and on the page of changes. `status` prints the same ones."""
+"""The deletions on the first page and on the page of changes. `status` and `kube lost` print the same ones."""
 
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 from datetime import datetime
 
+from backstay import errors
 from backstay.backups.agent.status import ClusterStatus
 from backstay.backups.deletions.summary import MOST_SHOWN, ListedDeletion
 from backstay.console.glance import Notice, Tone
-from backstay.console.site import LIVE, Dataset, Site
+from backstay.console.member_summary import member_row
+from backstay.console.request_context import Moment, Visit
+from backstay.console.restore_commands import named_back
+from backstay.console.site import FRESH_SECONDS, LIVE, Dataset, Site
+from backstay.console.source_cache import State
 from backstay.console.templates import command_text
+from backstay.kube.history.whole_state import LostObjects
+from backstay.kube.restore.other_losses import naming, summary
 from backstay.text.plural import counted
 
 
-def reaches_etcd(status: ClusterStatus | None) -> bool:
+def reaches_etcd(site: Site, dataset: Dataset) -> bool:
     """Whether the etcd of this cluster has just answered this host."""
-    return status is not None and status.deletions is not None and not status.deletions.not_compared
+    status = site.status_of(dataset)
+    if status is not None and status.deletions is not None:
+        return not status.deletions.not_compared
+    members = site.members_behind(dataset, status)
+    return isinstance(members, list) and any(not member_row(member).trouble for member in members)
+
+
+def archived_deletions(visit: Visit, live: State, listed: Sequence[ListedDeletion]) -> list[Notice]:
+    """The last deletions of single objects in all kept days. A comparison with a backup lacks their last changes."""
+    site = visit.site
+    status = site.status_of(visit.dataset)
+    if status is None or status.archived is None:
+        return []
+    namespace = visit.given("ns")
+    name = (visit.dataset.name, "deletions", namespace, int(site.clock.monotonic() / FRESH_SECONDS))
+    try:
+        found = visit.cache.remembered(
+            name, lambda: site.last_deletions(visit.dataset, live.objects, namespace or None)
+        )
+    except errors.KeyUnavailable:
+        return []  # the page says that it needs a key for the earlier days
+    except errors.BackstayError as problem:
+        visit.remarks += (f"Earlier days were not searched for deletions: {problem.what}.",)
+        return []
+    told = {one.deletion.key.encode() for one in listed}
+    return [_notice_of_objects(visit, lost) for lost in found if told.isdisjoint(obj.key for obj in lost.objects)]
+
+
+def _notice_of_objects(visit: Visit, lost: LostObjects) -> Notice:
+    return Notice(
+        title=f"Deleted: {summary(lost.objects)}",
+        details="This command restores the last stored state before that.",
+        steps=[("Bring it back", named_back(visit, naming(lost.objects), Moment(lost.at)))],
+        between={} if visit.given("from") == lost.at else {"from": lost.at, "to": LIVE},
+        tone=Tone.WARNING,
+    )
 
 
 def largest_deletions(site: Site, dataset: Dataset, status: ClusterStatus | None) -> list[Notice]:

@@ -87,6 +87,9 @@ def notice(event: Event, backups: Sequence[Backup], now: datetime) -> Notice:
     held = {kept.name for kept in event.kept.values()}
     first = next((number for number, backup in enumerate(backups[:-1]) if backup.id in held), None)
     between = {} if first is None else {"from": backups[first].at, "to": backups[-1].at}
+    last = event.backup.last_state
+    if last is not None and any(last.at.startswith(f"{backup.id}@") for backup in backups):
+        between = {"from": last.at, "to": backups[-1].at}
     if event.is_over:
         title, details, tone = event.sentence(now), event.protection(now), Tone.WARNING
     else:

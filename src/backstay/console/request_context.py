@@ -126,7 +126,7 @@ class Visit:
         if (found := self.dataset.backup(wanted)) is not None:
             return Moment(found.at, revision, found)
         point, _, older = wanted.partition("@")
-        if name == "from" and re.fullmatch("[0-9]{1,19}", older) and (found := self.dataset.backup(point)):
+        if name in ("from", "to") and re.fullmatch("[0-9]{1,19}", older) and (found := self.dataset.backup(point)):
             return Moment(found.id, int(older), found)
         return self._chosen(name, wanted, revision)
 

@@ -28,6 +28,11 @@ def objects_back(visit: Visit, namespace: str, moment: Moment) -> str:
     return _kube_restore(visit, moment, *(("-n", namespace) if namespace else ()))
 
 
+def named_back(visit: Visit, selection: Sequence[str], moment: Moment) -> str:
+    """The command for the objects that the arguments in `selection` name."""
+    return _kube_restore(visit, moment, *selection)
+
+
 def _kube_restore(visit: Visit, moment: Moment, *options: str, given: Sequence[str] = ()) -> str:
     """People paste the command into another terminal, so it names the kubeconfig of the console's own."""
     kubeconfig = ("--kubeconfig", visit.site.kubeconfig) if visit.site.kubeconfig else ()

@@ -18,7 +18,11 @@ from backstay.backups.agent.gaps import Promises, Span, find_spans
 from backstay.backups.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup, read_backups
 from backstay.console.responses import Options
+from backstay.history.last_backups import all_last_backups
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
+from backstay.kube.finalizers import is_gone
+from backstay.kube.history.losses import Scope, present_in
+from backstay.kube.history.whole_state import LostObjects
 from backstay.kube.objects import Objects, Settings
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -31,6 +35,7 @@ from backstay.resolve.connection_options import resolve
 from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
+from backstay.resolve.recent_history import RecentHistory
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.retention_policy import with_entry_of
@@ -39,6 +44,8 @@ from backstay.runtime.clock import Clock, SystemClock
 from backstay.sources.live_members import MemberHealth, members_of
 from backstay.telemetry import SilentReporter
 from backstay.text.values import Revision
+from backstay.undelete.object_history import FindKeys, ObjectHistory, read_object_history
+from backstay.undelete.repository_search import state_search
 
 FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
@@ -190,11 +197,14 @@ class Site:
         self, dataset: Dataset, status: ClusterStatus | None
     ) -> list[MemberHealth] | errors.BackstayError | None:
         """The members of the etcd that this host backs up, or the error of asking them; None on any other host."""
-        if status is None or not any(copy.runs for copy in status.copies):
+        if status is None:
             return None
         access = self._sources_of(dataset).access
         configuration = access.find_configuration()
         if configuration is None or (cluster := configuration.clusters.get(dataset.cluster)) is None:
+            return None
+        own = (backups[-1].cluster for backups in all_last_backups(access.of(configuration).state_directory))
+        if not any(copy.runs for copy in status.copies) and cluster.name not in own:
             return None
         brief = replace(resolve({}, {}), dial_timeout_seconds=_ANSWER_SECONDS, command_timeout_seconds=_ANSWER_SECONDS)
         brief = replace(brief, password=self._sources.connection.password)
@@ -211,6 +221,29 @@ class Site:
         """etcd's quota in bytes for the database of a dataset; 0 if it has none, None if it is unknown."""
         return quota_of(objects, dataset.source, self._sources.access.environment)
 
+    def object_history(self, dataset: Dataset, find_keys: FindKeys) -> ObjectHistory:
+        """The versions of an object in a repository, as `kube history` reads them. Raises the errors of opening it."""
+        sources = self._with_its_etcd(dataset)
+        return read_object_history(sources, dataset.source, self._settings, find_keys, SilentReporter(), self._keys)
+
+    def last_deletions(self, dataset: Dataset, live: Objects, namespace: str | None) -> list[LostObjects]:
+        """What the last accidents in a repository have left missing, as `kube lost` finds it. Raises the errors of reading."""
+        sources = self._with_its_etcd(dataset)
+        present = present_in(live)
+        with (
+            RecentHistory(sources, self._settings, self._keys, present) as history,
+            state_search(sources, dataset.source, self._settings, SilentReporter(), history, self._keys) as search,
+        ):
+            choice = search.choose(Scope(namespace=namespace), present)
+        losses = () if choice.accident is None else choice.accident.deletions.values()
+        last = LostObjects(
+            objects=tuple(one.object for one in losses if is_gone(present(one.object))), at=choice.likely.at
+        )
+        return [lost for lost in (last, *choice.likely.passed_over) if lost.objects]
+
+    def _with_its_etcd(self, dataset: Dataset) -> Sources:
+        return replace(_with_configured_etcd(self._sources_of(dataset), self.running(dataset)), cluster=dataset.cluster)
+
     def _sources_of(self, dataset: Dataset) -> Sources:
         access = self._sources.access
         return (
@@ -224,6 +257,11 @@ class Site:
         if dataset.backed_up_to:
             sources = _with_configured_etcd(sources, dataset)
         sources = replace(sources, at="", cluster=dataset.cluster if dataset.is_repository else "")
+        backup = dataset.backup(at)
+        if backup is not None and backup.revision is not None and revision > backup.revision:
+            at = f"{backup.id}@{revision}"  # the archive has it, or the running etcd
+            revision = 0
+            sources = self._with_its_etcd(dataset)
         settings = replace(self._settings, at=Revision(revision))
         with opened_objects(sources, dataset.source, settings, SilentReporter(), at=at, keys=self._keys) as objects:
             yield objects

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.backups.agent.alerts import read_etcd_health, sent_alerts
 from backstay.backups.agent.due import Triggers, working_copies
-from backstay.backups.agent.extra_backup import ExtraBackups, unsaved_deletions
+from backstay.backups.agent.extra_backup import ExtraBackups, archiving_copies, unsaved_deletions
 from backstay.backups.agent.metrics import (
     AGENT,
     LAST_SUCCESS,
@@ -37,7 +37,7 @@ from backstay.config.model import Configuration
 from backstay.daemon.alerts import Alerts, archive_alarm
 from backstay.daemon.archive_threads import Archives
 from backstay.daemon.base_run import BaseRun
-from backstay.daemon.deletion_notices import send_notices
+from backstay.daemon.deletion_notices import name_last_states, send_notices
 from backstay.daemon.etcd_watch import EtcdWatch
 from backstay.daemon.options import RunOptions, RunResult
 from backstay.daemon.verdict import RunVerdict
@@ -76,8 +76,9 @@ class AgentRun(BaseRun):
 
     def plan(self) -> AgentPlan:
         """The backups that are due. Changes nothing."""
-        self.look_for_deletions()
-        is_extra_due = self._has_looked and bool(unsaved_deletions(self._deletions, self._copies, self._clock.now()))
+        self._look()
+        unsaved = unsaved_deletions(self._deletions, self._copies, self._clock.now()) if self._has_looked else []
+        is_extra_due = any(one.massive_at or one.restored or not self._is_archiving() for one in unsaved)
         return replace(self._agent().plan(self._memory), is_extra_due=is_extra_due)
 
     @contextmanager
@@ -105,24 +106,23 @@ class AgentRun(BaseRun):
         return report
 
     def look_for_deletions(self) -> None:
-        """Find the namespaces and definitions that were deleted since the last run."""
-        if self._cluster.notice_deletions:
-            self._has_looked = not look_at_etcd(self._deletions, self._cluster, self._state, self._connect)
+        """Find what was deleted since the last run, and whether the archive has its last state."""
+        self._look()
+        if self._has_looked:
+            self._extra_backups().find_in_archive()
 
-    def save_deleted(self, report: AgentReport) -> AgentReport:
-        """Save the state before these deletions, and send their notice. Returns `report` with the extra backup."""
+    def save_deleted(self, report: AgentReport, *, has_backed_up: bool = False) -> AgentReport:
+        """Save the state before these deletions, and send their notice. Returns `report` with the extra backup.
+
+        `has_backed_up` says that the backups of `report` were made after the look.
+        """
         if not self._has_looked:
             return report
-        extra = ExtraBackups(
-            watch=self._deletions,
-            promised=self._promise,
-            copies={copy.name: copy for copy in self._copies},
-            locations=self._cluster.places,
-            open_source=lambda: self._read_cluster(self._connect()),
-            clock=self._clock,
-            workers=ThreadedWorkers(),
-        )
+        extra = self._extra_backups()
+        if has_backed_up:
+            extra.note_scheduled(report.outcomes)
         report = replace(report, extra=(*report.extra, *extra.save()))
+        report = name_last_states(self._deletions, report)
         with self._as_warning("this host cannot remember which namespaces exist: "):
             self._deletions.store()  # first: on a full disk, every run would send the notice again
             send_notices(extra, self._cluster, self._access, self._alerts, report)
@@ -229,6 +229,30 @@ class AgentRun(BaseRun):
         known = sum(sample.metric is LAST_SUCCESS for sample in measured)
         self._push_metrics(measured, replaces_group=known == len(self._cluster.places))
 
+    def _look(self) -> None:
+        if self._cluster.notice_deletions:
+            self._has_looked = not look_at_etcd(self._deletions, self._cluster, self._state, self._connect)
+
+    def _extra_backups(self) -> ExtraBackups:
+        return ExtraBackups(
+            watch=self._deletions,
+            promised=self._promise,
+            copies={copy.name: copy for copy in self._copies},
+            locations=self._cluster.places,
+            open_source=lambda: self._read_cluster(self._connect()),
+            clock=self._clock,
+            workers=ThreadedWorkers(),
+            is_archiving=self._is_archiving(),
+        )
+
+    def _is_archiving(self) -> bool:
+        """Whether a service keeps the archive, or the runs of some host do so without a pause."""
+        copies = archiving_copies(self._promise, _repositories(self._copies))
+        if self._promise.changes_kept is None:
+            return bool(copies)
+        reports = read_reports(self._state, self._cluster.name)
+        return any(not reports[copy.name].paused for copy in copies if copy.name in reports)
+
     def _report_killed_run(self) -> None:
         if began := self._journal.unfinished_attempt(self.role):
             self._verdict.note_killed_run(began)
@@ -260,6 +284,7 @@ class AgentRun(BaseRun):
             copies=_repositories(quiet.copies(self._cluster, self._promise)),
             state=self._state,
             connect=self._connect,
+            pass_on=self._deletions.add_archived,
             clock=self._clock,
             workers=ThreadedWorkers(),
         )

@@ -1,8 +1,9 @@
-"""Sends the one notice about a deleted namespace. It is no trouble: it has no reminder and no end."""
+"""Sends the one notice about a deleted namespace or definition. It is no trouble: it has no reminder and no end."""
 
 from __future__ import annotations
 
 import socket
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -10,15 +11,39 @@ from datetime import datetime
 from backstay.backups.agent.alert_formats import Message
 from backstay.backups.agent.alert_receivers import Receiver
 from backstay.backups.agent.extra_backup import ExtraBackups
-from backstay.backups.agent.scheduler import AgentReport
+from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
+from backstay.backups.deletions.last_states import records_of, with_last_states
+from backstay.backups.deletions.log import Deletion, as_time
+from backstay.backups.deletions.look import DeletionWatch
 from backstay.backups.deletions.summary import ListedDeletion, notice_text
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.errors.known_values import typed_in
 from backstay.history.events import find_events
+from backstay.policy.retention.policy import DAY
 from backstay.resolve.deletions import listed_in
 from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.repositories import Access
+from backstay.text.plural import counted
+
+
+def name_last_states(watch: DeletionWatch, report: AgentReport) -> AgentReport:
+    """`report` with the last state of each mass deletion. Its record stays for as long as new backups find its hold."""
+    deletions = watch.log.deletions
+    stored = [outcome.stored for outcome in (*report.outcomes, *report.extra) if outcome.stored is not None]
+    if not deletions or not stored:
+        return report
+    events = find_events(finding for backup in stored for finding in backup.findings)
+    held = [deletion for event in events for deletion in records_of(event, deletions)]
+    watch.update([replace(deletion, is_held=deletion in held) for deletion in deletions])
+
+    def named(outcome: CopyOutcome) -> CopyOutcome:
+        if outcome.stored is None:
+            return outcome
+        findings = with_last_states(outcome.stored.findings, deletions)
+        return replace(outcome, stored=replace(outcome.stored, findings=findings))
+
+    return replace(report, outcomes=tuple(map(named, report.outcomes)), extra=tuple(map(named, report.extra)))
 
 
 def send_notices(extra: ExtraBackups, cluster: Cluster, access: Access, alerts: Alerts, report: AgentReport) -> None:
@@ -32,24 +57,27 @@ def send_notices(extra: ExtraBackups, cluster: Cluster, access: Access, alerts: 
     in_warning = {name for event in events for name in event.namespaces}
     for receiver in alerts.receivers:
         with typed_in(other_terminal(access)):
-            due = [one for one in listed_in(watch, cluster, access, now) if _is_due(one, receiver)]
+            listed = listed_in(watch.log.deletions, cluster, access, now, with_undone=True)
+            due = [deletion for one in listed for deletion in one.deletions if _is_due(deletion, receiver, now)]
             if not due:
                 continue
-            claimed = extra.claim_notices([one.deletion for one in due])
-            own = [one for one in due if one.deletion in claimed and one.deletion.name not in in_warning]
+            claimed = [deletion for deletion in extra.claim_notices(due) if deletion.name not in in_warning]
+            own = [one for one in listed if any(deletion in claimed for deletion in one.deletions)]
             if not own or alerts.send_once(receiver, _message(cluster.name, own, now)):
-                watch.update([replace(one.deletion, told=(*one.deletion.told, receiver.digest)) for one in due])
+                watch.update([replace(deletion, told=(*deletion.told, receiver.digest)) for deletion in due])
 
 
-def _is_due(listed: ListedDeletion, receiver: Receiver) -> bool:
-    """The notice says where the last state is, so it waits for another host's backup. It does not wait after a failure."""
-    deletion = listed.deletion
+def _is_due(deletion: Deletion, receiver: Receiver, now: datetime) -> bool:
+    """The notice says where the last state is, so it waits for another host. It does not wait after a failure."""
     is_waiting = deletion.needs_backup and not deletion.has_failed
-    return deletion.deserves_notice and not is_waiting and receiver.digest not in deletion.told
+    is_over = deletion.is_back and now - as_time(deletion.noticed) > DAY
+    return deletion.deserves_notice and not is_waiting and not is_over and receiver.digest not in deletion.told
 
 
 def _message(cluster: str, listed: Sequence[ListedDeletion], now: datetime) -> Message:
-    what = f"{len(listed)} namespaces were" if listed[1:] else f"The {listed[0].subject} was"
+    kinds = Counter("namespace" if each.is_namespace else "definition" for one in listed for each in one.deletions)
+    several = " and ".join(counted(number, kind) for kind, number in kinds.items())
+    what = f"{several} were" if kinds.total() > 1 else f"The {listed[0].subject} was"
     return Message(
         cluster=cluster,
         state="notice",

@@ -43,7 +43,7 @@ def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStat
     with run.attempt(), run.keeping_changes():  # first, and then every 90 seconds: etcd soon forgets them
         run.look_for_deletions()  # while this host knows the keys of the previous backup
         report = run.back_up()
-        report = run.save_deleted(report)
+        report = run.save_deleted(report, has_backed_up=True)
         # A drill can take long, or be killed. So people, and then the other hosts, learn about the backups first.
         run.alert_about_backups(report)
         run.put_heartbeats(report)

@@ -104,7 +104,8 @@ class Event:
 
     def protection(self, now: datetime) -> str:
         """The sentence that says where the data is."""
-        return f"The backup of {self._times(now)[0]} has the data, and is protected in {_listed(self.places)}."
+        held = f"The backup of {self._times(now)[0]} has the data, and is protected in {_listed(self.places)}."
+        return f"{held} The changes up to the deletion are saved too." if self.backup.last_state else held
 
     def steps(self, *, with_names: bool = True) -> list[tuple[str, Command]]:
         """The two ways to end the event, each with a label."""
@@ -143,13 +144,19 @@ class Event:
             source = fragment("{}{}", self.finding.subject, self._cluster_option)
             if kept.until - kept.since > timedelta(seconds=1):  # otherwise its time may also be that of the next backup
                 state = fragment("{} --at {}", source, self.name)
+        at = fragment("")
+        if (last := kept.last_state) is not None:
+            cluster = fragment("") if last.is_plain else self._cluster_option
+            source = fragment("{}{}", last.source, cluster)
+            state = fragment("{} --at {}", source, last.at)
+            at = options("--at", [] if last.is_found_by_name else [last.at])
         if deletion is not None and not deletion.has_objects:
             return "See the keys", suggest(OWN, "backstay keys {}", state)
         names = self.namespaces if with_names else []
         if not names:
             return "See what", suggest(OWN, "backstay kube lost --from {}", state)
         selection = arguments(f"namespace/{name}" for name in names) if names[1:] else fragment("-n {}", names[0])
-        return "Bring it back", suggest(OWN, "backstay kube restore {} {}", source, selection)
+        return "Bring it back", suggest(OWN, "backstay kube restore {} {}{}", source, selection, at)
 
     def _times(self, now: datetime) -> list[str]:
         times = self.backup.since, self.backup.until

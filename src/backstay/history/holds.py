@@ -37,6 +37,16 @@ KEYS_NOT_BACK = declare(
 )
 
 
+class LastState(NamedTuple):
+    """The state just before a deletion, as SOURCE and --at take it."""
+
+    source: str
+    at: str
+    is_plain: bool
+    is_found_by_name: bool
+    """Whether `kube restore` finds it without --at, as it does for one namespace that is still gone."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeptBackup:
     """The last backup before a loss in one place. It was made at `since`, and the loss was noticed at `until`."""
@@ -56,6 +66,8 @@ class KeptBackup:
     deletion: Deletion | None = None
     counts: tuple[int, ...] = ()
     """The numbers of users' keys before and after the loss, if they are known."""
+    last_state: LastState | None = None
+    """A later state than this backup, if this host knows that one was saved."""
 
     @property
     def is_deletion(self) -> bool:

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
 from collections import Counter
 
+from backstay.formats.deletion_timestamp import is_terminating
 from backstay.formats.kubernetes_storage import is_of_pod
 from backstay.history.fingerprint import Fingerprint, KeyKind, is_counted, keys_of_pods, seek_counted
 from backstay.sources.repository.source import RepositorySource
 from backstay.sources.selection import Selection
 from backstay.sources.source import Source
 from backstay.text.values import Revision
+
+_CASCADING = re.compile(rb"/(namespaces|customresourcedefinitions)/[^/]+$")
 
 
 def revision_before_deletion(source: Source, state: Fingerprint, since: int, max_key_loss: float) -> int | None:
@@ -67,9 +71,12 @@ def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, i
     deleted: dict[bytes, tuple[int, int]] = {}
     for revision, item in source.records(counted, Revision(start + 1)):
         created = existing.pop(item.key, None)
+        # From a state in which a namespace is Terminating, Kubernetes would delete its objects again.
+        if revision.tombstone or (_CASCADING.search(item.key) and is_terminating(item)):
+            if created is not None:
+                deleted[item.key] = (created, revision.main)
+            continue
         deleted.pop(item.key, None)
-        if revision.tombstone and created is not None:
-            deleted[item.key] = (created, revision.main)
-        elif not revision.tombstone and is_counted(item.key, item.lease) and not is_of_pod(item.value):
+        if is_counted(item.key, item.lease) and not is_of_pod(item.value):
             existing[item.key] = item.create_revision
     return list(deleted.values())

@@ -18,7 +18,8 @@ from typing import NamedTuple
 from urllib.parse import urlencode
 
 from backstay import errors
-from backstay.backups.deletions.look import DeletionWatch
+from backstay.backups.archive.status_files import read_reports
+from backstay.backups.deletions.look import read_log
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster import control_plane
@@ -55,12 +56,12 @@ STORY = (
             "kubectl delete namespace production",
         ),
     ),
-    Chapter("Within two minutes, the timer starts its usual run", ("backstay run --once",)),
+    Chapter("Within two minutes, the timer saves these changes, which no backup has", ("backstay run --once",)),
     Chapter(
         "Later, etcd has compacted its history, and somebody looks", ("backstay status",), is_after_compaction=True
     ),
     Chapter(
-        "Bring everything back, while the cluster keeps running",
+        "Bring everything back, also the new Secret, while the cluster keeps running",
         (
             "backstay kube restore -n production --yes",
             "kubectl get secret new-key -n production",
@@ -81,6 +82,7 @@ class SampleCluster:
 
     def __init__(self, scene: Scene) -> None:
         self._scene = scene
+        self._archived = 0
         self.directory = scene.host
         self.environment = {
             **scene.settings.python,
@@ -95,14 +97,19 @@ class SampleCluster:
         if chapter.is_after_compaction:
             with self._scene.client() as etcd:
                 etcd.kv.compact(etcd.maintenance.status().header.revision, physical=True)
+            self._archived = min(report.revision for report in read_reports(self._state(), "shop").values())
         yield from chapter.lines
 
     def page_of_deletion(self) -> str:
         """The page of the console that compares the states before and after the deletion."""
-        (log,) = self.directory.glob("**/clusters/shop/deletions")
-        (deletion,) = DeletionWatch(log.parents[2], "shop").log.deletions
+        (deletion,) = read_log(self._state(), "shop").deletions
         assert deletion.saved is not None
-        return f"shop/changes?{urlencode({'from': deletion.state, 'to': deletion.saved.backup})}"
+        after = f"{deletion.saved.backup}@{self._archived}"
+        return f"shop/changes?{urlencode({'from': deletion.state, 'to': after})}"
+
+    def _state(self) -> Path:
+        (log,) = self.directory.glob("**/clusters/shop/deletions")
+        return log.parents[2]
 
     def run(self, line: str) -> str:
         """Run a line of the story without the user's variables, and return its result. Raises `LAB_FAILED`."""

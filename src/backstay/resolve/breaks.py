@@ -12,6 +12,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.extra_backups import extra_backup_warning
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
+from backstay.resolve.repository_names import configured_cluster
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 
@@ -35,7 +36,12 @@ def warn_of_breaks(
         return state_of(access, repository).deletion_after(name, backup)
 
     found = warnings_among(hold_findings(repository, name_of(repository, access), cluster, find_deletion))
-    warn_of((finding for finding in found if with_deletions or not _is_deletion(finding)), reporter)
+    found = [finding for finding in found if with_deletions or not _is_deletion(finding)]
+    if any(map(_is_deletion, found)) and (configured := configured_cluster(access.named, cluster)) is not None:
+        from backstay.resolve.saved_states import naming_last_states
+
+        found = list(naming_last_states(found, configured, access))
+    warn_of(found, reporter)
 
 
 def warn_if_extra(repository: Repository, newest: Manifest, reporter: Reporter) -> None:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.journal import RunJournal
-from backstay.backups.deletions.log import as_time
+from backstay.backups.deletions.log import Deletion, as_time
 from backstay.backups.deletions.look import DeletionWatch, is_remembered
 from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion, list_deletions
 from backstay.config.model import Cluster, Form
@@ -22,6 +22,7 @@ from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required, resolve
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repositories import Access
+from backstay.resolve.saved_states import still_saved
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import outcome
 from backstay.telemetry.log import describe_failure
@@ -42,7 +43,7 @@ def look_at_etcd(watch: DeletionWatch, cluster: Cluster, state: Path, connect: C
         with Client(
             replace(connect(), dial_timeout_seconds=_DIAL_SECONDS, command_timeout_seconds=_ANSWER_SECONDS)
         ) as client:
-            watch.look(client, SystemClock().now(), memory.newest_backup)
+            watch.look(client, SystemClock().now(), memory.newest_backup, cluster.max_key_loss)
 
     if (problem := outcome(look)) is None:
         return ""
@@ -80,15 +81,19 @@ def deletion_summary(
     not_compared = look_at_etcd(watch, cluster, access.state_directory, connect)
     now = SystemClock().now()
     since = max(as_time(watch.inventory.since), now - EXTRA_KEPT)
-    return DeletionSummary(listed=listed_in(watch, cluster, access, now), since=since, not_compared=not_compared)
+    deletions = still_saved(watch.log.deletions, cluster, access)
+    return DeletionSummary(listed=listed_in(deletions, cluster, access, now), since=since, not_compared=not_compared)
 
 
-def listed_in(watch: DeletionWatch, cluster: Cluster, access: Access, now: datetime) -> tuple[ListedDeletion, ...]:
-    """The deletions of `watch` about which people are told."""
+def listed_in(
+    deletions: Sequence[Deletion], cluster: Cluster, access: Access, now: datetime, *, with_undone: bool = False
+) -> tuple[ListedDeletion, ...]:
+    """Those of the `deletions` about which people are told."""
     repositories = (entry.name for entry in cluster.repositories if entry.form is Form.REPOSITORY)
     has_others = access.configuration is not None and len(access.configuration.clusters) > 1
     return list_deletions(
-        [deletion for deletion in watch.log.deletions if is_remembered(deletion, now)],
+        [deletion for deletion in deletions if is_remembered(deletion, now)],
         source=next(repositories, cluster.repositories[0].location),
         cluster=cluster.name if has_others else "",
+        with_undone=with_undone,
     )

@@ -125,7 +125,7 @@ def _transfers(
     lost = lost_points(repository, plan.catalogue.expired)
     earlier = [point for point in plan.catalogue.expired if point.id in lost]
     gaps = written_off(repository).manifests
-    if named is None or not (plan.write_off or gaps or earlier):
+    if named is None or not (plan.write_off or plan.faded_extras or gaps or earlier):
         return ()
     clusters = named.configuration.clusters_of(named.entry.name)
     transfers: list[Transfer] = []

@@ -20,7 +20,14 @@ import pytest
 
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
+from backstay.cli.commands.console.site import made_site
+from backstay.cli.output.reporter import Reporting
+from backstay.kube.objects import Settings
+from backstay.resolve.connection_options import resolve
+from backstay.resolve.repositories import Access
+from backstay.resolve.sources import Sources
 from backstay.runtime.clock import SystemClock
+from tests.support.console.console_server import served
 from tests.support.hosts.unit_runner import UnitRunner
 from tests.support.services.alert_servers import web_hook
 
@@ -65,7 +72,7 @@ class TimerHosts:
         self.config.write_text(re.sub(r"(?m)^state_dir.*", "", self.config.read_text()))
         self.configure("watch = false")
         self.key.parent.mkdir()
-        (kit,) = (file.rename(self.key.parent / file.name) for file in list(self.root.glob("recovery-*")))
+        kit, *_ = (file.rename(self.key.parent / file.name) for file in list(self.root.glob("recovery-*")))
         (self.root / self.key.name).rename(self.key)
         for name in names:
             if name != names[0]:
@@ -114,6 +121,12 @@ class TimerHosts:
     def paste(self, text: str, *more: object, host: str = "cp1") -> str:
         """Run the first restore that `text` suggests."""
         return self.must(*shlex.split(re.findall(r"kube restore [^`\n]*", text)[0]), "--yes", *more, host=host)
+
+    def console(self, key: Path | None = None, host: str = "cp1") -> contextlib.AbstractContextManager[Any]:
+        """The running console of `near`."""
+        environment = self.environment(host) | ({} if key is None else {"BACKSTAY_IDENTITY": str(key)})
+        sources = Sources(resolve({}, {}), Access.from_arguments((), environment))
+        return served(made_site("near", sources, Settings(), Reporting()), environment)
 
     def backups(self, *, extra: bool) -> list[Any]:
         """The extra backups in `near`, or the others."""

@@ -1,6 +1,6 @@
 """Saves the state before a deletion with an extra backup, once for all hosts (decision 0099).
 
-    archive   a running archive has the state already
+    archive   the archive may have the state already; then only a mass deletion needs a backup, which begins its warning
     ask       so may the extra backup of another host, or of `kube restore`
     bound     give up the deletions whose allowance is used
     claim     leave the backup to a host that has begun it, until the next run
@@ -20,14 +20,14 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from backstay import errors
+from backstay.backups.agent.archived_states import find_archived
 from backstay.backups.agent.deletion_claims import claim_extra_backup, claim_notices
 from backstay.backups.agent.destination import ExtraBackup, Stored
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.plain_destination import OpenPlainCopy, PlainCopy
 from backstay.backups.agent.repository_destination import OpenRepositoryCopy, RepositoryCopy
 from backstay.backups.agent.scheduler import CopyOutcome
-from backstay.backups.agent.status import ARCHIVE_PAUSE
-from backstay.backups.deletions.log import Deletion, SavedState, as_time
+from backstay.backups.deletions.log import MANY_KEYS, Deletion, SavedState, as_time
 from backstay.backups.deletions.look import DeletionWatch
 from backstay.policy.deletions import is_within_allowance, of_last_day
 from backstay.policy.retention.policy import DAY, EXTRA_KEPT
@@ -63,6 +63,13 @@ def unsaved_deletions(
     return [one for one in waiting if one.attempts < _MOST_ATTEMPTS and is_within_allowance(log.age_of(one), made, now)]
 
 
+def archiving_copies(promised: Promised, copies: Sequence[RepositoryCopy]) -> Sequence[RepositoryCopy]:
+    """Those whose archive makes an extra backup needless. That of the timer is a default, so it must not keep a state for less."""
+    if promised.changes_kept is None:
+        return copies if promised.has_archive else ()
+    return [copy for copy in copies if copy.retention.all_within >= EXTRA_KEPT]
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExtraBackups:
     """The extra backups of one run. `locations` has those of the `copies` by name."""
@@ -74,11 +81,38 @@ class ExtraBackups:
     open_source: Callable[[], AbstractContextManager[ReadCluster]]
     clock: Clock
     workers: Workers
+    is_archiving: bool
+    """Whether some host is expected to store the changes, so that waiting for it is worth a run."""
+
+    def find_in_archive(self) -> None:
+        """Note the states that the archive has. Call this before a scheduled backup, which drops the keys of the last day."""
+        now = self.clock.now()
+        sought = [one for one in self._waiting if one.saved is None]
+        revisions = {one.revision for one in sought if one.revision is not None}
+        for copy in archiving_copies(self.promised, self._repositories) if revisions else ():
+            until = (now + copy.retention.all_within).timestamp()
+            for archived in self._ask_repository(copy, partial(find_archived, revisions=revisions, now=now)) or ():
+                saved = SavedState(
+                    source=copy.name, until=until, backup=archived.backup, is_archived=True, host=archived.host
+                )
+                self._note_saved((one for one in sought if archived.has_change_after(one.revision or 0)), saved)
+
+    def note_scheduled(self, outcomes: Iterable[CopyOutcome]) -> None:
+        """A backup that has followed the look has counted the keys, so a mass deletion needs no other one for that."""
+        massive = [one for one in self._waiting if one.massive_at and (one.saved or one.key == MANY_KEYS)]
+        for copy in outcomes:
+            if copy.stored is None:
+                continue
+            facts = copy.stored.facts
+            history = range(0) if facts is None else range(facts.compact_revision, facts.revision)
+            saved = SavedState(source=copy.name, until=self.clock.now().timestamp(), backup=copy.stored.point)
+            self._note_saved((one for one in massive if one.key == MANY_KEYS and one.revision in history), saved)
+            self.watch.update([replace(one, needs_backup=False) for one in self.watch.present(massive)])
 
     def save(self) -> tuple[CopyOutcome, ...]:
         """Save what the deletions of `watch` need, and note where it is. Returns the results of a backup, if one was tried."""
-        self._give_up(deletion for deletion in self._waiting if not deletion.was_backed_up)  # without a request
-        if not self._waiting or (self.promised.has_archive and self._leave_to_archive()):
+        self._give_up(deletion for deletion in self._waiting if not deletion.was_backed_up and not self.is_archiving)
+        if not self._waiting or self._is_left_to_archive():
             return ()
         answers = self._ask_copies()
         found = {name: answer for name, answer in answers.items() if isinstance(answer, list)}
@@ -111,30 +145,25 @@ class ExtraBackups:
         if not unsaved_deletions(self.watch, self.copies.values(), self.clock.now()):
             self.watch.update([replace(deletion, needs_backup=False) for deletion in deletions])
 
-    def _leave_to_archive(self) -> bool:
-        """Note what an archive has. Returns whether it has everything, or will within seconds."""
+    def _is_left_to_archive(self) -> bool:
+        """Whether the next run is early enough to look into the archive again."""
         now = self.clock.now()
-        for copy in self._repositories:
-            end = self._ask_repository(copy, _end_of_archive)
-            if end is None or abs(now - end) > ARCHIVE_PAUSE:
-                continue
-            saved = SavedState(source=copy.name, until=(now + copy.retention.all_within).timestamp())
-            self._note_saved((one for one in self._waiting if end.timestamp() > one.began_by + 1), saved)
-            return all(now - as_time(deletion.began_by) < _PATIENCE for deletion in self._waiting)
-        return False
+        is_early = (one.saved is None and abs(now - as_time(one.noticed)) < _PATIENCE for one in self._waiting)
+        return self.is_archiving and all(is_early)
 
     def _ask_copies(self) -> Mapping[str, list[ExtraBackup] | errors.BackstayError]:
         """The last day's extra backups in each copy. Notes the deletions that they have saved."""
         assert self.watch.inventory is not None
         since = max(self.clock.now() - DAY, as_time(int(self.watch.inventory.since)))
         answers = self._in_each(self.copies, lambda opened: opened.extra_backups(since), self.promised.reach)
+        waiting = self._waiting
         for name, backups in answers.items():
             if isinstance(backups, errors.BackstayError):
                 continue
             for backup in backups:
                 self._count(backup.time)
                 self._note_saved(
-                    (one for one in self._waiting if _has_state(one, backup)), self._state_in(name, backup)
+                    (one for one in waiting if _has_state(one, backup)), self._state_in(name, backup), backup.time
                 )
         return answers
 
@@ -170,11 +199,12 @@ class ExtraBackups:
                         group, lambda opened: opened.store(source, taken, is_extra=True), self.promised.copy_timeout
                     )
         history = range(source.saved.compact_revision, source.saved.revision + 1)
+        waiting = self._waiting
         for name, stored in results.items():
             if isinstance(stored, Stored):
                 backup = ExtraBackup(name=stored.point, time=taken, revision=source.saved.revision)
                 self._note_saved(
-                    (one for one in self._waiting if one.revision_to_save in history), self._state_in(name, backup)
+                    (one for one in waiting if one.revision_to_save in history), self._state_in(name, backup)
                 )
         return results
 
@@ -185,10 +215,9 @@ class ExtraBackups:
         )
         self.watch.log = replace(self.watch.log, extra_backups=tuple(time.timestamp() for time in times))
 
-    def _note_saved(self, deletions: Iterable[Deletion], saved: SavedState) -> None:
-        self.watch.update(
-            [replace(deletion, needs_backup=False, saved=deletion.saved or saved) for deletion in deletions]
-        )
+    def _note_saved(self, deletions: Iterable[Deletion], saved: SavedState, time: datetime | None = None) -> None:
+        """`time` is that of a backup which another host may have made before this one has looked."""
+        self.watch.update([_with_state(deletion, saved, time) for deletion in self.watch.present(deletions)])
 
     def _state_in(self, name: str, backup: ExtraBackup) -> SavedState:
         until = (backup.time + EXTRA_KEPT).timestamp()
@@ -217,14 +246,19 @@ class ExtraBackups:
         return answer
 
 
-def _end_of_archive(copy: RepositoryCopy) -> datetime | None:
-    with copy.open() as opened:
-        return opened.archived()
+def _with_state(deletion: Deletion, saved: SavedState, time: datetime | None) -> Deletion:
+    if deletion.restored is None and all(state.source != saved.source for state in deletion.saved_states):
+        deletion = deletion.saved_in((*deletion.saved_states, saved))
+    if deletion.key == MANY_KEYS and time is not None:
+        deletion = replace(deletion, time=min(deletion.began_by, time.timestamp()))
+    return replace(deletion, needs_backup=saved.is_archived and deletion.massive_at is not None)
 
 
 def _has_state(deletion: Deletion, backup: ExtraBackup) -> bool:
     """While etcd has the state to save, every later backup has it too. How far the history in a backup reaches is not public."""
-    if deletion.revision is None or backup.revision < (deletion.restored or deletion.revision + 1):
+    if deletion.revision is None or backup.revision < (
+        deletion.restored or deletion.massive_at or deletion.revision + 1
+    ):
         return False
     return not deletion.is_compacted or backup.time < as_time(deletion.noticed) + _SAME_LOOK
 

@@ -39,6 +39,7 @@ from backstay.policy.archive import is_abandoned, may_restart
 from backstay.policy.deletions import of_last_day
 from backstay.policy.retention.policy import DAY
 from backstay.repository import object_names
+from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import Workers, outcome
@@ -76,6 +77,8 @@ class TimerArchive:
     connect: Callable[[], ConnectionOptions]
     clock: Clock
     workers: Workers
+    pass_on: Callable[[Sequence[StoredRecord]], None]
+    """Gets the changes that were read, for the look for deletions."""
     _ended: dict[str, HistoryEndsError] = field(default_factory=dict)
     """Why the archive cannot go on, by repository."""
     _working: threading.Lock = field(default_factory=threading.Lock)
@@ -183,6 +186,7 @@ class TimerArchive:
             spill=copy.tools.spill,
             seconds=_READING_SECONDS,
             prunes=prunes,
+            pass_on=self.pass_on,
         )
         report = replace(before, waiting_bytes=status.waiting_bytes)
         if status.problem is not None or status.waiting:

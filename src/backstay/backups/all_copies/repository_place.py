@@ -41,7 +41,7 @@ from backstay.repository.notes.tags import EXTRA_TAG, all_tags, put_tag, read_ta
 from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
 from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import same_holds
+from backstay.repository.retention.break_holds import same_holds, with_extra_backups
 from backstay.repository.retention.holds import Hold, held_backups, put_hold, read_holds, release_hold
 from backstay.telemetry import Progress
 
@@ -114,7 +114,10 @@ class RepositoryPlace:
         put_tag(self.repository, [_point(copy)], tag, self.state.signing_key(), now=self.now, entropy=os.urandom)
 
     def holds(self) -> Sequence[Hold]:
-        return read_holds(self.repository)
+        holds = read_holds(self.repository)
+        if not any(hold.is_for_deletion for hold in holds):
+            return holds
+        return with_extra_backups(self.repository, holds, read_catalogue(self.repository).points)
 
     def add_hold(self, copy: BackupCopy, hold: Hold) -> Hold:
         return put_hold(

@@ -12,7 +12,7 @@ follower never writes to etcd, compacts it, or creates a lease.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import datetime
 from enum import Enum
 
@@ -24,6 +24,7 @@ from backstay.backups.archive.member_reader import Members
 from backstay.backups.archive.spool import MOST_BYTES, Spool
 from backstay.backups.archive.store_keys import KeyCheck
 from backstay.backups.archive.uploader import Sender
+from backstay.repository.records import StoredRecord
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -93,6 +94,8 @@ class Follower:
             intervals or Intervals(),
             most_bytes,
         )
+        self.pass_on: Callable[[Sequence[StoredRecord]], None] = lambda _: None
+        """Gets the records of each step, in etcd's order."""
         self._keys = KeyCheck(members.value_at)
         self._tail: Tail | None = None
         self._state = State.STARTING
@@ -250,6 +253,7 @@ class Follower:
         if changes is None:
             return
         self._keys.require_named(changes.records, tail.root)
+        self.pass_on(changes.records)
         tail.add(changes.records, changes.seconds, self._members.granted_seconds)
         self._tail = tail = self._cutter.rebased(tail)
         self._cut_if_due(tail)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -31,6 +31,7 @@ from backstay.backups.create.live_snapshot import read_cluster
 from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.durable import translated
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -92,6 +93,7 @@ def catch_up(
     spill: Path,
     seconds: float,
     prunes: bool,
+    pass_on: Callable[[Sequence[StoredRecord]], None],
 ) -> FollowerStatus:
     """Follow the cluster until the archive has caught up. Raises as `Follower.catch_up` and `opened_follower` do."""
     trusted_key(repository, state)
@@ -110,6 +112,7 @@ def catch_up(
             is_pruned=True,
         ) as follower,
     ):
+        follower.pass_on = pass_on
         follower.catch_up(seconds, attempts=len(options.endpoints), prunes=prunes)
         return follower.status
 

@@ -1,13 +1,14 @@
-"""The namespaces and definitions in a running etcd. A look without a change transfers no key and no value."""
+"""The namespaces and definitions in a running etcd. They are listed only at first, and after a gap in the changes."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from backstay.backups.deletions.changes import Change
 from backstay.etcd.client import Client
-from backstay.etcd.messages.results import KeyValue
+from backstay.etcd.messages.results import Header, KeyValue
 from backstay.etcd.messages.transactions import prefix_end
 from backstay.formats.deletion_timestamp import creation_time, is_terminating
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
@@ -42,13 +43,22 @@ class Inventory(NamedTuple):
         return key in self.items and not self.items[key].is_terminating
 
 
-def read_inventory(client: Client, last: Inventory | None, now: float) -> Inventory:
-    """The present inventory. If etcd was emptied or restored after the `last` one, `since` is new. Raises the client's errors."""
-    header = client.kv.range(NAMESPACES[0].encode(), count_only=True).header
+def present_header(client: Client) -> Header:
+    """The id and the newest revision of the cluster. Raises the client's errors."""
+    return client.kv.range(NAMESPACES[0].encode(), count_only=True).header
+
+
+def read_inventory(
+    client: Client, header: Header, last: Inventory | None, changes: Sequence[Change] | None, now: float
+) -> Inventory:
+    """The inventory at `header`. `changes` lead there from the `last` one, and are None after a gap.
+
+    If etcd was emptied or restored meanwhile, `since` is new. Raises the client's errors.
+    """
     if last is not None and last.cluster_id == header.cluster_id and last.revision <= header.revision:
         items: dict[str, Item] = {}
         for directory in (*NAMESPACES, *DEFINITIONS):
-            items |= _updated_items(client, directory, header.revision, last, now)
+            items |= _updated_items(client, directory, header.revision, last, changes, now)
         if _birth_of_cluster(items) == _birth_of_cluster(last.items):
             return last._replace(revision=header.revision, items=items)
     return Inventory(
@@ -64,7 +74,10 @@ def deleted_between(before: Inventory, after: Inventory) -> dict[str, Item]:
     if before.since != after.since:
         return {}
     deleted = {
-        key: item for key, item in before.items.items() if not item.is_terminating and after.items.get(key) != item
+        key: item
+        for key, item in before.items.items()
+        if not item.is_terminating and after.items.get(key) != item
+        if key not in after.items or after.items[key].create_revision >= item.create_revision
     }
     never_seen_whole = {
         key: item for key, item in after.items.items() if item.is_terminating and key not in before.items
@@ -93,26 +106,33 @@ def _first_items(client: Client, revision: int) -> Iterator[tuple[str, Item]]:
             yield from ((_key_of(stored), _item_of(stored, LONG_AGO)) for stored in page.items)
 
 
-def _updated_items(client: Client, directory: str, revision: int, last: Inventory, now: float) -> dict[str, Item]:
+def _updated_items(
+    client: Client, directory: str, revision: int, last: Inventory, changes: Sequence[Change] | None, now: float
+) -> dict[str, Item]:
     start = directory.encode()
-    end = prefix_end(start)
-    items = {key: item for key, item in last.items.items() if key.startswith(directory)}
+    known = {key: item for key, item in last.items.items() if key.startswith(directory)}
 
-    def read(listed: KeyValue) -> Item:
-        item = _item_of(client.kv.get(listed.key, revision=revision) or listed, now)
-        known = items.get(_key_of(listed))
-        if known is not None and known.create_revision == item.create_revision:
-            return item._replace(created=known.created)
-        return item
+    def read(keys: Iterable[bytes]) -> Iterator[tuple[str, Item]]:
+        for stored in filter(None, (client.kv.get(key, revision=revision) for key in keys)):
+            item = _item_of(stored, now)
+            if is_known(stored):
+                item = item._replace(created=known[_key_of(stored)].created)
+            yield _key_of(stored), item
 
-    changed = client.kv.range(
-        start, range_end=end, revision=revision, min_mod_revision=last.revision + 1, keys_only=True
-    )
-    items |= {_key_of(listed): read(listed) for listed in changed.items}
-    if changed.count == len(items):  # etcd counts the whole range, whatever the filter is
-        return items
-    every = client.kv.range(start, range_end=end, revision=revision, keys_only=True).items
-    return {_key_of(listed): items.get(_key_of(listed)) or read(listed) for listed in every}
+    def is_known(stored: KeyValue) -> bool:
+        return _key_of(stored) in known and known[_key_of(stored)].create_revision == stored.create_revision
+
+    if changes is not None:
+        changed = {change.key for change in changes if change.key.startswith(start)}
+        items = {key: item for key, item in known.items() if key.encode() not in changed} | dict(read(changed))
+        # A restored etcd may have counted past the last look. Counting reads no value.
+        if client.kv.range(start, range_end=prefix_end(start), revision=revision, count_only=True).count == len(items):
+            return items
+    listed = [one for page in client.kv.range_pages(start, revision=revision, keys_only=True) for one in page.items]
+    unchanged = (_key_of(one) for one in listed if is_known(one) and one.mod_revision <= last.revision)
+    # A restore brings back what was terminating, with its old revisions.
+    items = {key: known[key] for key in unchanged if not known[key].is_terminating}
+    return items | dict(read(one.key for one in listed if _key_of(one) not in items))
 
 
 def _item_of(stored: KeyValue, first_seen: float) -> Item:

@@ -1,15 +1,18 @@
-"""What a host remembers about deleted namespaces and definitions. Times are in seconds since 1970.
+"""What a host remembers about deleted namespaces and definitions, and about mass deletions. Times are in seconds since 1970.
 
 It has their names, but only hashes of the keys of their objects, and no values. Nothing of it reaches a repository.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from backstay.policy.deletions import ESTABLISHED
+
+MANY_KEYS = ""
+"""The `key` of a deletion that was found by the number of its keys."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,15 +38,16 @@ class SavedState:
     """The repository or plain file, as `kube restore` takes it."""
     until: float
     backup: str = ""
-    """The id of the extra backup in a repository; empty for the archive and for a plain file."""
+    """The id of the backup that has it, or that the archive follows. Empty for a plain file, and in the archive of 0.8.0."""
     is_file: bool = False
+    is_archived: bool = False
     host: str = ""
-    """The host that has made the backup, if it is another one."""
+    """The host that has saved it, if it is another one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Deletion:
-    """The deletion of the namespace or definition with this `key` in etcd."""
+    """The deletion of the namespace or definition with this `key` in etcd, or of `MANY_KEYS`."""
 
     key: str
     create_revision: int
@@ -53,6 +57,10 @@ class Deletion:
     """When it began, if etcd's history has told that."""
     revision: int | None = None
     """The last revision before it; None if etcd had compacted that."""
+    massive_at: int | None = None
+    """The revision from which so many keys may be gone that a backup must count them, even if the archive has the state."""
+    is_held: bool = False
+    """Whether the warning about a mass deletion names its state. Then it is not forgotten."""
     was_backed_up: bool = False
     """Whether a scheduled or manual backup had this name. Only then are people told."""
     contents: Contents | None = None
@@ -70,6 +78,8 @@ class Deletion:
     has_failed: bool = False
     """Whether a run could not save it."""
     saved: SavedState | None = None
+    also_saved: tuple[SavedState, ...] = ()
+    """The same state in other copies."""
     told: tuple[str, ...] = ()
     """A digest of each receiver that has got the notice, from any host."""
 
@@ -120,8 +130,28 @@ class Deletion:
         return self.restored or self.revision
 
     @property
+    def saved_states(self) -> tuple[SavedState, ...]:
+        return () if self.saved is None else (self.saved, *self.also_saved)
+
+    def saved_in(self, states: Sequence[SavedState]) -> Deletion:
+        """This deletion with only these `states`. People are told the first."""
+        return replace(self, saved=next(iter(states), None), also_saved=tuple(states[1:]))
+
+    @property
     def deserves_notice(self) -> bool:
-        return self.is_namespace and self.was_backed_up and self.age >= ESTABLISHED and not self.is_back
+        """Objects that a controller has created again are new ones: their volumes and databases may be empty."""
+        took_objects = self.contents is None or self.contents.objects > 1
+        is_news = took_objects or (self.is_namespace and not self.is_back)
+        return is_news and self.was_backed_up and self.age >= ESTABLISHED
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Fall:
+    """The number of users' keys has fallen by `keys` since `revision`, most recently in the look of this `time`."""
+
+    revision: int = 0
+    keys: int = 0
+    time: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,6 +160,9 @@ class DeletionLog:
 
     deletions: tuple[Deletion, ...] = ()
     extra_backups: tuple[float, ...] = ()
+    fall: Fall = Fall()
+    unchanged: tuple[int, int] = (0, 0)
+    """The inventory of the first revision is also that of the second. It can be large, so it is written only if it changes."""
 
     def age_of(self, deletion: Deletion) -> timedelta:
         """The age that counts for the allowance. A namespace that was restored this week looks new, but is not.

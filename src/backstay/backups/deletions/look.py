@@ -1,35 +1,41 @@
-"""One look at a running etcd: which namespaces and definitions were deleted since the last one, and which are back."""
+"""One look at a running etcd: what was deleted since the last one, and what is back."""
 
 from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import math
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
+from backstay.backups.deletions.changes import Change, Changes
 from backstay.backups.deletions.contents import contents_in, contents_in_etcd, still_missing
+from backstay.backups.deletions.falls import continue_fall, has_ended
 from backstay.backups.deletions.inventory import (
+    LONG_AGO,
     Inventory,
     Item,
     decode_inventory,
     deleted_between,
     encode_inventory,
+    present_header,
     read_inventory,
 )
-from backstay.backups.deletions.log import Deletion, DeletionLog
+from backstay.backups.deletions.log import MANY_KEYS, Deletion, DeletionLog, Fall
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.etcd.client import Client
 from backstay.formats.deletion_timestamp import deletion_time, is_terminating
 from backstay.formats.mvcc import Record
 from backstay.history.fingerprint import KeyTable, key_hash
-from backstay.history.last_backups import all_last_backups, last_regular
+from backstay.history.last_backups import LastBackup, all_last_backups, last_regular
 from backstay.policy.retention.policy import EXTRA_KEPT
+from backstay.repository.records import StoredRecord
 from backstay.text.typed_json import from_json, to_json
 from backstay.text.values import Revision
 
@@ -38,8 +44,8 @@ Content = TypeVar("Content")
 
 _MOST_COUNTED = 20
 """For so many deletions, one look counts the objects in etcd. The others get the count of the last backup: saving is urgent."""
-_REVISIONS_BEHIND = 10_000
-"""An unchanged inventory is stored again after so many revisions, so that no look reads the same changed values for ever."""
+_AGE_OF_FALL = timedelta(days=2)
+"""Its age for the allowance. A fall may be only of objects that Pods own, so it must not use up that of old namespaces."""
 
 
 class DeletionWatch:
@@ -50,21 +56,42 @@ class DeletionWatch:
         self._cluster = cluster
         self._paths = StateDirectory(state).cluster(cluster)
         self.inventory = self._stored_inventory = _read(self._paths.inventory, decode_inventory)
-        self.log = self._stored_log = _read(self._paths.deletions, _decode_log) or DeletionLog()
+        self.log = self._stored_log = read_log(state, cluster)
+        if self.inventory is not None and self.inventory.revision == self.log.unchanged[0]:
+            self.inventory = self.inventory._replace(revision=self.log.unchanged[1])
+        self._changes = _changes_after(self.inventory)
 
-    def look(self, client: Client, now: datetime, last_backup: datetime | None) -> None:
-        """Compare etcd with the inventory. `last_backup` is the newest scheduled one of any host. Raises the client's errors."""
+    def add_archived(self, records: Sequence[StoredRecord]) -> None:
+        """Take the changes that an archive has read, so that the next look need not read them again."""
+        if (changes := self._changes) is not None:
+            changes.add_archived(records)
+
+    def look(self, client: Client, now: datetime, last_backup: datetime | None, max_key_loss: float) -> None:
+        """Read what has changed. `last_backup` is the newest scheduled one of any host. Raises the client's errors."""
         before = self.inventory
-        after = read_inventory(client, before, now.timestamp())
+        header = present_header(client)
+        changes = None if self._changes is None else self._changes.up_to(client, header.revision)
+        after = read_inventory(client, header, before, changes, now.timestamp())
         deletions = list(self.log.deletions)
         if before is None or before.since != after.since:  # their revisions belong to another history
             deletions = [replace(deletion, needs_backup=False) for deletion in deletions]
+            changes = None
         elif deleted := self._not_logged(deleted_between(before, after)):
             _log.info("deleted since revision %d: %d namespaces or definitions", before.revision, len(deleted))
-            deletions += self._with_contents(client, list(_dated(client, deleted, before.revision, now)), last_backup)
-        followed = (_followed(client, deletion, after) for deletion in deletions if is_remembered(deletion, now))
-        self.log = replace(self.log, deletions=tuple(followed))
+            new = list(self._with_contents(client, list(_dated(client, deleted, before.revision, now)), last_backup))
+            deletions += self._marked_if_massive(new, last_backup, max_key_loss)
+        fall, of_many_keys = (Fall(), []) if changes is None else self._follow_fall(changes, now, max_key_loss)
+        followed = (
+            _followed(client, one, after, changes) for one in (*deletions, *of_many_keys) if is_remembered(one, now)
+        )
+        self.log = replace(self.log, deletions=tuple(followed), fall=fall)
         self.inventory = after
+        self._changes = _changes_after(after)
+
+    def present(self, deletions: Iterable[Deletion]) -> list[Deletion]:
+        """The versions of `deletions` that the log has now."""
+        wanted = {(deletion.key, deletion.noticed) for deletion in deletions}
+        return [deletion for deletion in self.log.deletions if (deletion.key, deletion.noticed) in wanted]
 
     def update(self, changed: Sequence[Deletion]) -> None:
         """Replace the deletions of the log by their `changed` versions."""
@@ -77,12 +104,69 @@ class DeletionWatch:
 
         The log comes first: after a kill between the two files, the next look finds the same deletions again.
         """
-        if self.log != self._stored_log:
+        inventory = self.inventory
+        is_news = inventory is not None and _is_news(inventory, self._stored_inventory)
+        if inventory is not None and self._stored_inventory is not None:
+            first = inventory.revision if is_news else self._stored_inventory.revision
+            self.log = replace(self.log, unchanged=(first, inventory.revision))
+        self._store_log()
+        if inventory is not None and is_news:
+            rewrite(LocalDisk(), self._paths.inventory, encode_inventory(inventory), mode=0o600)
+            self._stored_inventory = inventory
+
+    def _store_log(self) -> None:
+        """If only the position is lost, the next look reads more, and nobody needs to know."""
+        if self.log == self._stored_log:
+            return
+        try:
             rewrite(LocalDisk(), self._paths.deletions, json.dumps(to_json(self.log)).encode(), mode=0o600)
+        except errors.BackstayError:
+            if self.log != replace(self._stored_log, fall=self.log.fall, unchanged=self.log.unchanged):
+                raise
+        else:
             self._stored_log = self.log
-        if self.inventory is not None and _is_news(self.inventory, self._stored_inventory):
-            rewrite(LocalDisk(), self._paths.inventory, encode_inventory(self.inventory), mode=0o600)
-            self._stored_inventory = self.inventory
+
+    def _follow_fall(
+        self, changes: Sequence[Change], now: datetime, max_key_loss: float
+    ) -> tuple[Fall, list[Deletion]]:
+        """The fall after `changes`, and its record if it has just become too large."""
+        before = self.log.fall
+        steps = list(continue_fall(before, changes, now.timestamp()))
+        fall = steps[-1][1] if steps else before
+        if has_ended(before, fall, now.timestamp()):
+            return Fall(), []
+        allowed = self._allowed_loss(max_key_loss)
+        crossed = next((at for at, step in steps if step.revision == fall.revision and step.keys > allowed), None)
+        is_logged = any((one.key, one.revision) == (MANY_KEYS, fall.revision) for one in self.log.deletions)
+        if crossed is None or fall.keys <= allowed or is_logged:
+            return fall, []
+        deletion = Deletion(
+            key=MANY_KEYS,
+            create_revision=0,
+            created=(now - _AGE_OF_FALL).timestamp(),
+            noticed=now.timestamp(),
+            revision=fall.revision,
+            massive_at=crossed,
+            needs_backup=True,
+        )
+        return fall, [deletion]
+
+    def _marked_if_massive(
+        self, new: list[Deletion], last_backup: datetime | None, max_key_loss: float
+    ) -> list[Deletion]:
+        """Namespaces that go hours apart are no single fall, but their objects add up."""
+        since = LONG_AGO if last_backup is None else last_backup.timestamp()
+        missing = sum(one.missing or 0 for one in (*self.log.deletions, *new) if one.noticed >= since)
+        if missing <= self._allowed_loss(max_key_loss):
+            return new
+        return [replace(one, massive_at=one.revision + 1) if one.revision and one.missing else one for one in new]
+
+    def _allowed_loss(self, max_key_loss: float) -> float:
+        """How many of the keys of the last backup may go."""
+        backup = self._last_backup()
+        if backup is None or not backup.key_counts or max_key_loss >= 1:
+            return math.inf
+        return max_key_loss * backup.key_counts[-1].keys or math.inf
 
     def _not_logged(self, deleted: Mapping[str, Item]) -> dict[str, Item]:
         logged = {(one.key, one.create_revision) for one in self.log.deletions if not one.exists_again}
@@ -113,18 +197,30 @@ class DeletionWatch:
                 yield replace(deletion, was_backed_up=True, contents=contents)
 
     def _keys_of_last_backup(self) -> KeyTable:
+        backup = self._last_backup()
+        return (backup and backup.fingerprint().keys) or KeyTable()
+
+    def _last_backup(self) -> LastBackup | None:
         own = [
             last_regular(backups) for backups in all_last_backups(self._state) if backups[-1].cluster == self._cluster
         ]
-        if not own:
-            return KeyTable()
-        return max(own, key=lambda backup: backup.time).fingerprint().keys or KeyTable()
+        return max(own, key=lambda backup: backup.time, default=None)
+
+
+def read_log(state: Path, cluster: str) -> DeletionLog:
+    """What the last run has stored; empty if that cannot be read."""
+    return _read(StateDirectory(state).cluster(cluster).deletions, _decode_log) or DeletionLog()
 
 
 def is_remembered(deletion: Deletion, now: datetime) -> bool:
     """Whether a deletion stays in the log."""
-    is_recent = now.timestamp() - deletion.noticed < EXTRA_KEPT.total_seconds()
-    return is_recent and (deletion.was_backed_up or deletion.needs_backup or deletion.saved is not None)
+    is_current = deletion.is_held or now.timestamp() - deletion.noticed < EXTRA_KEPT.total_seconds()
+    return is_current and (deletion.was_backed_up or deletion.needs_backup or deletion.saved is not None)
+
+
+def _changes_after(inventory: Inventory | None) -> Changes | None:
+    """None for the first look, and for an etcd without Kubernetes."""
+    return Changes(inventory.revision) if inventory is not None and inventory.items else None
 
 
 def _dated(client: Client, deleted: Mapping[str, Item], since: int, now: datetime) -> Iterator[Deletion]:
@@ -151,19 +247,25 @@ def _dated(client: Client, deleted: Mapping[str, Item], since: int, now: datetim
         yield deletion
 
 
-def _followed(client: Client, deletion: Deletion, inventory: Inventory) -> Deletion:
+def _followed(client: Client, deletion: Deletion, inventory: Inventory, changes: Sequence[Change] | None) -> Deletion:
     """`deletion` with what has come back, and with what etcd has forgotten."""
     if deletion.needs_backup and deletion.revision_to_save is not None:
         try:
-            client.kv.range(deletion.key.encode(), revision=deletion.revision_to_save, count_only=True)
+            client.kv.range(b"\0", revision=deletion.revision_to_save, count_only=True)
         except errors.RevisionCompacted:
             deletion = replace(deletion, is_compacted=True)
     if deletion.is_back:
         return deletion
+    was_compared = deletion.exists_again
     deletion = replace(deletion, exists_again=inventory.has_whole(deletion.key))
     if deletion.exists_again and deletion.contents is not None:
-        deletion = replace(deletion, contents=still_missing(client, deletion.contents, inventory.revision))
-    if deletion.is_back and deletion.saved is not None and not deletion.saved.host:
+        if was_compared and changes is not None:
+            contents = deletion.contents.without({key_hash(change.key) for change in changes if change.version == 1})
+        else:
+            contents = still_missing(client, deletion.contents, inventory.revision)
+        deletion = replace(deletion, contents=contents)
+    has_backed_up = deletion.saved is not None and not deletion.saved.host and not deletion.saved.is_archived
+    if deletion.is_back and (has_backed_up or deletion.is_held):
         # The newest backup lacks these objects, and may have begun the warning about a mass deletion.
         return replace(deletion, restored=inventory.revision, needs_backup=True, is_compacted=False, attempts=0)
     return deletion
@@ -172,8 +274,7 @@ def _followed(client: Client, deletion: Deletion, inventory: Inventory) -> Delet
 def _is_news(inventory: Inventory, stored: Inventory | None) -> bool:
     if stored is None:
         return bool(inventory.items)  # an etcd without Kubernetes gets no file
-    is_behind = inventory.revision - stored.revision > _REVISIONS_BEHIND
-    return is_behind or inventory.since != stored.since or inventory.items != stored.items
+    return inventory.since != stored.since or inventory.items != stored.items
 
 
 def _decode_log(data: bytes) -> DeletionLog:

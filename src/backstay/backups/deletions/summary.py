@@ -3,30 +3,42 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
 from backstay.backups.deletions.log import Deletion, as_time
-from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
+from backstay.errors.suggest import OWN, Command, advice, arguments, fragment, options, suggest
 from backstay.history.events import Event
 from backstay.text.plural import counted
 from backstay.text.times import day_text, moment_text
 
 MOST_SHOWN = 3
 """A screen about something else shows only the largest deletions."""
+_SAME_ACCIDENT_SECONDS = 60
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListedDeletion:
-    """A deletion that is not undone."""
+    """A deletion as people are told about it."""
 
     deletion: Deletion
+    later: tuple[Deletion, ...] = ()
+    """The other definitions that the same accident has deleted."""
     source: str
     cluster: str
     """Empty unless the command must name it."""
     choice: Command
     """The arguments of `kube restore` after its `source`, which choose the state and the objects."""
+
+    @property
+    def deletions(self) -> tuple[Deletion, ...]:
+        return (self.deletion, *self.later)
+
+    @property
+    def missing(self) -> int:
+        """How many objects are known to be gone."""
+        return sum(deletion.missing or 0 for deletion in self.deletions)
 
     @property
     def restore(self) -> Command:
@@ -42,13 +54,17 @@ class ListedDeletion:
     @property
     def subject(self) -> str:
         """Such as `namespace production`."""
+        if self.later:
+            return f"definition {self.deletion.name} with {counted(len(self.later), 'other')}"
         return f"{'namespace' if self.deletion.is_namespace else 'definition'} {self.deletion.name}"
 
     @property
     def what(self) -> str:
         """Such as `namespace production (41 objects)`."""
-        contents = self.deletion.contents
-        return self.subject if contents is None else f"{self.subject} ({counted(contents.objects, 'object')})"
+        counts = [deletion.contents.objects for deletion in self.deletions if deletion.contents is not None]
+        return (
+            self.subject if len(counts) < len(self.deletions) else f"{self.subject} ({counted(sum(counts), 'object')})"
+        )
 
     def when(self, now: datetime) -> str:
         """Such as `today at 14:07 UTC`."""
@@ -60,12 +76,14 @@ class ListedDeletion:
     def details(self, now: datetime) -> str:
         """The sentences about what is back, and where its data is."""
         deletion = self.deletion
-        if not deletion.exists_again:
+        if not all(one.exists_again for one in self.deletions):
             return self._protection(now)
+        if all(one.is_back for one in self.deletions):
+            return f"It exists again, but its objects are new ones, which may lack data. {self._protection(now)}"
         lacking = (
             "perhaps without its objects"
             if deletion.missing is None
-            else f"but lacks {counted(deletion.missing, 'object')}"
+            else f"but lacks {counted(self.missing, 'object')}"
         )
         return f"It exists again, {lacking}. {self._protection(now)}"
 
@@ -75,6 +93,8 @@ class ListedDeletion:
             return "Its objects were deleted first, so their last changes may be missing."
         if deletion.saved is not None and now.timestamp() < deletion.saved.until:
             return f"Its last state is kept until {day_text(as_time(deletion.saved.until), now)}."
+        if deletion.saved is not None and deletion.is_held:
+            return "Its last state is kept while the backup before it is protected."
         if not deletion.needs_backup or deletion.is_compacted:
             return "An earlier backup had it, perhaps without its last changes."
         if deletion.has_failed and deletion.revision is not None:
@@ -100,6 +120,10 @@ class DeletionSummary:
         named = {name for event in events for name in event.namespaces}
         return [one for one in self.listed if one.deletion.name not in named]
 
+    def besides_keys(self, keys: Collection[bytes]) -> list[ListedDeletion]:
+        """The deletions of something that is not among `keys`."""
+        return [one for one in self.listed if any(deletion.key.encode() not in keys for deletion in one.deletions)]
+
     def within(self, namespace: str | None) -> DeletionSummary:
         """Only the deletion of `namespace`; all if it is None."""
         listed = (one for one in self.listed if namespace in (None, one.deletion.name))
@@ -112,24 +136,57 @@ class DeletionSummary:
         return f"Deleted namespaces and definitions are known since {moment_text(self.since, now)} UTC."
 
 
-def list_deletions(deletions: Sequence[Deletion], source: str, cluster: str) -> tuple[ListedDeletion, ...]:
+def list_deletions(
+    deletions: Sequence[Deletion], source: str, cluster: str, *, with_undone: bool = False
+) -> tuple[ListedDeletion, ...]:
     """What a backup had and is still gone, the largest first. Of one name, only the deletion that has left the most missing.
 
     `source` has the regular backups. `cluster` is empty unless commands must name it.
     """
     counts = Counter(deletion.key for deletion in deletions)
-    gone = (deletion for deletion in reversed(deletions) if deletion.was_backed_up and not deletion.is_back)
-    largest: dict[str, ListedDeletion] = {}
+    gone = (one for one in reversed(deletions) if one.was_backed_up and (with_undone or not one.is_back))
+    largest: dict[str, Deletion] = {}
     for deletion in sorted(gone, key=lambda one: -(one.missing or 0)):
-        saved = deletion.saved_contents
-        listed = ListedDeletion(
-            deletion=deletion,
-            source=source if saved is None else saved.source,
-            cluster="" if saved is not None and saved.is_file else cluster,
-            choice=_choice(deletion, is_last=counts[deletion.key] == 1 and not deletion.exists_again),
+        largest.setdefault(deletion.key, deletion)
+    listed = []
+    for accident in _accidents(list(largest.values())):
+        saved = accident[0].saved_contents
+        is_last = all(counts[one.key] == 1 and not one.exists_again for one in accident)
+        listed.append(
+            ListedDeletion(
+                deletion=accident[0],
+                later=tuple(accident[1:]),
+                source=source if saved is None else saved.source,
+                cluster="" if saved is not None and saved.is_file else cluster,
+                choice=_choice(accident, is_last=is_last),
+            )
         )
-        largest.setdefault(deletion.key, listed)
-    return tuple(largest.values())
+    return tuple(sorted(listed, key=lambda one: -one.missing))
+
+
+def _accidents(deletions: Sequence[Deletion]) -> list[list[Deletion]]:
+    """Each namespace alone, and the definitions that went together, as those of one chart do."""
+    groups: list[list[Deletion]] = []
+    definitions = (one for one in deletions if not one.is_namespace)
+    for deletion in sorted(definitions, key=lambda one: (one.noticed, one.revision or 0)):
+        if groups and _continues(groups[-1], deletion):
+            groups[-1].append(deletion)
+        else:
+            groups.append([deletion])
+    return [[one] for one in deletions if one.is_namespace] + groups
+
+
+def _continues(accident: Sequence[Deletion], deletion: Deletion) -> bool:
+    """Whether the state before `accident` serves for `deletion` too."""
+    first = accident[0]
+    if (
+        first.revision is None
+        or deletion.revision is None
+        or bool(first.saved_contents) != bool(deletion.saved_contents)
+    ):
+        return False
+    is_soon = abs(deletion.began_by - accident[-1].began_by) <= _SAME_ACCIDENT_SECONDS
+    return is_soon and deletion.create_revision <= first.revision
 
 
 def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> str:
@@ -151,9 +208,11 @@ def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> s
     return "".join(f"{line}\n" for line in lines)
 
 
-def _choice(deletion: Deletion, *, is_last: bool) -> Command:
+def _choice(accident: Sequence[Deletion], *, is_last: bool) -> Command:
     """A restore finds the last accident by itself, with all that belongs to it. An earlier one needs the name of its state."""
-    objects = fragment(" -n {}", deletion.name) if deletion.is_namespace else fragment(" {}", f"crd/{deletion.name}")
+    deletion = accident[0]
+    definitions = arguments(f"crd/{one.name}" for one in accident)
+    objects = fragment(" -n {}", deletion.name) if deletion.is_namespace else fragment(" {}", definitions)
     if deletion.saved_contents is None or deletion.revision is None:
         return objects
     if deletion.saved_contents.is_file:

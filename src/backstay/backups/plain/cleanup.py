@@ -12,13 +12,14 @@ The proof on which a backup may expire is in the record of a later one (`history
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.backups.plain.destination import Destination, Held, examine, flaw_of_bytes, uncompared_files
 from backstay.backups.plain.file_names import AGE, GPG, RELEASE_SUFFIX, companions_name, parse_name, record_name
+from backstay.backups.plain.holds import read_hold
 from backstay.backups.plain.notes import Notes
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.policy.plain_retention import Decision, Retention, decide
@@ -66,8 +67,8 @@ def clean(
     holdings = examine(destination, cluster)
     notes = Notes(destination.store)
     backups = _with_marks(holdings.backups, notes, cluster, confirmed)
-    held_by_hand = held_backups(notes.holds(), now)
-    decision = _proven_decision(destination, backups, holdings.released, held_by_hand, now, retention)
+    also_held = held_backups(notes.holds(), now).union(_extras_of_deletions(destination, holdings.backups))
+    decision = _proven_decision(destination, backups, holdings.released, also_held, now, retention)
     flaws = {name: held.flaw for name, held in backups.items() if held.flaw}
     if dry_run:
         return Cleanup(decision, flaws, ())
@@ -88,6 +89,16 @@ def clean(
     except errors.BackstayError as problem:
         return Cleanup(decision, flaws, tuple(removed), problem)
     return Cleanup(decision, flaws, tuple(removed))
+
+
+def _extras_of_deletions(destination: Destination, backups: Iterable[Held]) -> Iterator[str]:
+    """The extra backups that directly follow a file which is held for a deletion. They have the state just before it."""
+    held = ""
+    for file in sorted((backup.file for backup in backups), key=lambda file: file.saved):
+        if file.is_held or not file.is_extra:
+            held = file.name if file.is_held else ""
+        elif held and (kind := read_hold(destination, held).kind) is not None and kind.is_deletion:
+            yield file.name
 
 
 def _with_marks(backups: Iterable[Held], notes: Notes, cluster: Origin, confirmed: Collection[str]) -> dict[str, Held]:
@@ -130,7 +141,7 @@ def _proven_decision(
     destination: Destination,
     backups: dict[str, Held],
     released: Collection[str],
-    held_by_hand: Collection[str],
+    also_held: Collection[str],
     now: datetime,
     retention: Retention,
 ) -> Decision:
@@ -139,7 +150,7 @@ def _proven_decision(
     while True:
         uncompared = uncompared_files(backups.values(), released)
         files = (
-            replace(held.file, is_uncompared=name in uncompared, is_held=held.file.is_held or name in held_by_hand)
+            replace(held.file, is_uncompared=name in uncompared, is_held=held.file.is_held or name in also_held)
             for name, held in backups.items()
         )
         decision = decide(files, now, retention)

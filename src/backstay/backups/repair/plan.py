@@ -40,6 +40,7 @@ from backstay.repository.lineage.point_states import as_promised
 from backstay.repository.losses import Losses
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import ESSENTIAL, epoch_of_run, expected_sha256, lost_points
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.retention import holds
 from backstay.repository.run.reader import RunReader
@@ -61,6 +62,8 @@ class RepairPlan:
     """Damaged runs that readers would prefer to intact runs with the same records."""
     write_off: tuple[Manifest, ...]
     drop_history: tuple[Manifest, ...]
+    faded_extras: tuple[Manifest, ...]
+    """The extra backups among `drop_history`. They were made for their history, so another repository's copy is worth taking."""
     bring_back: tuple[Manifest, ...]
     """Backups that were written off, and whose files exist again."""
     losses: Losses
@@ -134,6 +137,7 @@ def plan_repair(
         if any(run.kind is ObjectClass.HISTORY for run in lost):
             drop_history.append(point)
     archive = _archive_losses(repository, catalogue, files)
+    extra = extra_backups(repository, drop_history)
     return RepairPlan(
         catalogue=catalogue,
         copy=dict(view.sources),
@@ -141,6 +145,7 @@ def plan_repair(
         quarantine=tuple(sorted(quarantine)),
         write_off=tuple(write_off),
         drop_history=tuple(drop_history),
+        faded_extras=tuple(point for point in drop_history if point.id in extra),
         bring_back=bring_back,
         losses=Losses(
             manifests=gaps,

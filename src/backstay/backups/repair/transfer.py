@@ -54,6 +54,7 @@ def find_transfers(
     lost_ids = {point.id for point in plan.write_off}
     present = {(point.cluster, point.time) for point in catalogue.points if point.id not in lost_ids}
     lost = {(point.cluster, point.time) for point in (*plan.write_off, *earlier)} - present
+    faded = {(point.cluster, point.time) for point in plan.faded_extras}
     known = {(point.cluster, point.time) for point in (*catalogue.points, *catalogue.expired, *catalogue.swept)}
     transfers = []
     offered = read_catalogue(source)
@@ -61,7 +62,8 @@ def find_transfers(
     for point in offered.points:
         is_known = (point.cluster, point.time) in known
         fitting = tuple(gap for gap in gaps if not is_known and _fits(point, gap, plan))
-        if fitting or (point.cluster, point.time) in lost:
+        has_history = (point.cluster, point.time) in faded and not point.is_state_only
+        if fitting or has_history or (point.cluster, point.time) in lost:
             transfers.append(
                 Transfer(name=name, source=source, point=point, gaps=fitting, is_compared=point.id not in uncompared)
             )
@@ -106,7 +108,8 @@ def transfer_backups(
 
 def _lost_id(repository: Repository, transfer: Transfer) -> str:
     """The id of the backup that `transfer` replaces. The sequence is 0 if several lost manifests may have been this backup."""
-    for point in read_catalogue(repository).expired:
+    catalogue = read_catalogue(repository)
+    for point in (*catalogue.expired, *catalogue.points):
         if (point.cluster, point.time) == (transfer.point.cluster, transfer.point.time):
             return "{}-{}".format(*point.original)
     for gap in transfer.gaps:

@@ -30,6 +30,7 @@ from backstay.repository.lineage.point_states import without_history
 from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
 from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import with_extra_backups
 from backstay.repository.retention.holds import Hold, held_backups
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -132,7 +133,7 @@ def make_plan(
         for manifest in manifests
         if cluster in ("", manifest.cluster)
     ]
-    held = held_backups(holds, now)
+    held = held_backups(with_extra_backups(repository, holds, manifests), now)
     kept = Kept(
         held=held,
         pinned=pinned,

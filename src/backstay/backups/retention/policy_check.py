@@ -32,6 +32,7 @@ from backstay.repository.notes.verification_results import Fact, failed_points, 
 from backstay.repository.points.damage import damaged_points, lost_points
 from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import with_extra_backups
 from backstay.repository.retention.holds import read_holds
 
 _TIME = attrgetter("time")
@@ -174,7 +175,8 @@ def overdue_points(
     keep = judge(catalogue, old, {}, facts, policy, then, kept=Kept(extra=extra_backups(repository, old))).keep_reasons
     if not (remove := [point for point in old if point.id not in keep]):
         return ()
-    held = {point for hold in read_holds(repository) if hold.forbids_deletion(then, after) for point in hold.points}
+    holds = with_extra_backups(repository, read_holds(repository), catalogue.points)
+    held = {point for hold in holds if hold.forbids_deletion(then, after) for point in hold.points}
     held |= uncompared_points(repository, catalogue, at=then) | uncompared_points(repository, catalogue)
     return tuple(point for point in remove if point.id not in held)
 

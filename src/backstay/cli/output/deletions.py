@@ -7,7 +7,7 @@ from datetime import datetime
 from operator import attrgetter
 
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.deletions.log import as_time
+from backstay.backups.deletions.log import Deletion, as_time
 from backstay.backups.deletions.summary import MOST_SHOWN, DeletionSummary, ListedDeletion
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import paragraph
@@ -56,12 +56,11 @@ def summary_plain(summary: DeletionSummary | None) -> Plain:
     return {
         "since": time_plain(summary.since),
         "not_compared": summary.not_compared or None,
-        "listed": [_listed_plain(one) for one in summary.listed],
+        "listed": [_listed_plain(one, deletion) for one in summary.listed for deletion in one.deletions],
     }
 
 
-def _listed_plain(listed: ListedDeletion) -> Plain:
-    deletion = listed.deletion
+def _listed_plain(listed: ListedDeletion, deletion: Deletion) -> Plain:
     return {
         "kind": "Namespace" if deletion.is_namespace else "CustomResourceDefinition",
         "name": deletion.name,
@@ -71,5 +70,6 @@ def _listed_plain(listed: ListedDeletion) -> Plain:
         "deleted": None if deletion.time is None else time_plain(as_time(deletion.time)),
         "noticed": time_plain(as_time(deletion.noticed)),
         "kept_until": None if deletion.saved is None else time_plain(as_time(deletion.saved.until)),
+        "at": deletion.state or None,
         "restore": str(listed.restore),
     }

@@ -157,7 +157,13 @@ def _verdict(cluster: ClusterStatus) -> Iterator[str]:
     age = age_text(max(cluster.now - cluster.newest, timedelta()))
     unchecked = " Without backstay.toml, any age counts as OK." if cluster.rpo is None else ""
     verdict = "The backups are OK" if needs_attention(cluster) else "OK"
-    yield f"{verdict}: the last backup is {age} old.{unchecked}"
+    yield f"{verdict}: the last backup is {age} old.{unchecked}{_saved_changes(cluster)}"
+
+
+def _saved_changes(cluster: ClusterStatus) -> str:
+    if cluster.archived is None or all(report.paused for report in cluster.kept_changes.values()):
+        return ""
+    return f" Changes are saved up to {age_text(max(cluster.now - cluster.archived, timedelta()))} ago."
 
 
 def _etcd_lines(cluster: ClusterStatus) -> Iterator[str]:

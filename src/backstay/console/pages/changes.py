@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from backstay.backups.deletions.summary import ListedDeletion
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import is_only_newest_readable, largest_drop
-from backstay.console.deletion_notices import deletion_notice, reaches_etcd
+from backstay.console.deletion_notices import archived_deletions, deletion_notice, reaches_etcd
 from backstay.console.glance import Notice
 from backstay.console.object_versions import Field, field_of
 from backstay.console.pages import change_list, changed_keys
@@ -152,6 +152,9 @@ def page(visit: Visit) -> Answer:
         )
         frame = {**_frame(visit, before, after, first, last), "words": words}
         doubt = why_other_cluster(before.objects, after.objects) if last.is_running else ""
+        is_up_to_now = last.is_running and not doubt
+        listed = _listed_deletions(visit) if is_up_to_now else []
+        archived = archived_deletions(visit, after, listed) if is_up_to_now else []
     if doubt:
         visit.remarks += (f"{doubt[0].upper()}{doubt[1:]}.",)
     if (change := wanted_change(visit)) is not None:
@@ -164,20 +167,19 @@ def page(visit: Visit) -> Answer:
     others = [difference for difference in found.differences if not _is_gone(difference, focus)]
     # Without --at, the restore also finds the changes between the backup and the deletion.
     is_last_accident = (
-        focus in found.namespaces
+        (focus in found.namespaces or bool(archived))
         and not first.revision
         and first.backup is not None
         and (last.is_running or bool(first.backup.holds))
     )
     heading, details = _OTHER_CLUSTER if doubt else _heading(found, wanted, first, last)
-    listed = _listed_deletions(visit) if last.is_running and not doubt else []
     earlier = [one for one in listed if one.deletion.name not in found.namespaces]
     if earlier:
         heading = _heading_of_week(listed)
     elif first.backup is not None and not doubt and not found.counts[Change.DELETED]:
         heading += f" since {moment(first.backup.time)} UTC" if last.is_running else " between these two states"
     return visit.page(
-        "changes.html", heading, **frame, notices=_notices(visit, earlier),
+        "changes.html", heading, **frame, notices=[*_notices(visit, earlier), *archived],
         heading=heading, details=details, found=found, is_other_cluster=bool(doubt),
         counts={change.value: found.counts[change] for change in Change},
         focus=focus, groups=_groups(visit, gone, focus), gone=len(gone),
@@ -316,7 +318,7 @@ def _moments(visit: Visit) -> tuple[Moment, Moment]:
     if visit.dataset.is_repository:
         drop = largest_drop(backups, visit.site.clock.now())
         readable = [backup for backup in backups if backup.keys is not None]
-        if readable and not visit.given("at") and reaches_etcd(visit.site.status_of(visit.dataset)):
+        if readable and not visit.given("at") and reaches_etcd(visit.site, visit.dataset):
             regular = [backup for backup in readable if not backup.is_extra] or readable[:1]
             candidates = [*regular[-2:], *([drop.before] if drop else [])]
             begin = min(candidates, key=lambda backup: backup.time)
@@ -423,6 +425,8 @@ def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
 def _source_at(visit: Visit, moment: Moment) -> str:
     if moment.is_running:
         return LIVE
+    if moment.at and moment.revision:
+        return f"{visit.dataset.source}@{moment.revision}"
     return f"{visit.dataset.source}@{moment.at}" if visit.dataset.is_repository else visit.dataset.source
 
 

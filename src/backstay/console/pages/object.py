@@ -8,12 +8,12 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from backstay import errors
+from backstay.console.object_past import read_past
 from backstay.console.object_versions import first_fields, versions_of
 from backstay.console.related_objects import events_of, relatives
 from backstay.console.request_context import Moment, Visit
 from backstay.console.responses import Answer, Output, Words
 from backstay.console.restore_commands import object_back
-from backstay.console.source_cache import State
 from backstay.console.text_diff import side_by_side
 from backstay.console.text_format import estimate
 from backstay.console.time_scale import ruler_of
@@ -21,16 +21,15 @@ from backstay.console.value_format import decoded_data
 from backstay.kube.compare import compare_objects
 from backstay.kube.history.managed_fields import line_writers
 from backstay.kube.history.revisions import Event, revisions_of
-from backstay.kube.objects import Past
-from backstay.kube.objects.revision_times import Moments, moments_around
+from backstay.kube.objects.revision_times import Moments
 from backstay.kube.printers.objects import without_managed_fields
 from backstay.kube.printers.yaml_text import yaml_of
 from backstay.kube.redaction import is_secret
-from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.sources import key_text
 from backstay.text.values import Revision
+from backstay.undelete.object_history import KeptVersion
 
 _YAML = re.compile(r"(\s*(?:- )*)([^\s\"'{\[][^:]*:)(?=\s|$)(.*)")
 _NUMBERS = frozenset(("managedFields", "resourceVersion", "generation"))
@@ -65,23 +64,27 @@ def page(visit: Visit) -> Answer:
     with visit.state(_newest(visit)) as state:
         resource = state.objects.find(kind)
         identity = Identity(resource.group, "", resource.resource, resource.kind, namespace, name)
-        key, past = _past(state, resource, namespace, name)
+        layout = state.objects.layout
+        keys = [layout.key(resource, name, namespace, prefix=prefix) for prefix in layout.prefixes]
+        past, holding, period = read_past(visit, state.objects, keys)
         found = list(
             revisions_of(((version.revision, version.object) for version in past), show_secrets=state.show_secrets)
         )
-        deleted = moments_around(state.objects, (entry.revision for entry in found if entry.object is None))
         resources = state.objects.resources
-        compacted = state.objects.source.compact_revision
-        holding = functools.partial(visit.moment_holding, [version.revision for version in past], compacted)
+    deleted = {one.revision: one.deleted for one in past if one.object is None}
+    last = next((one for one in reversed(past) if one.object is not None), None)
     with visit.state() as state:
         here = int(state.objects.revision)
-        obj = state.objects.read(key)
+        obj = next(filter(None, map(state.objects.read, keys)), None)
         earlier = [visit.moment_with(visit.revision("from"))] if visit.given("from") else []
         ruler = ruler_of(visit, state, *earlier, moment)
     at = moment
     if obj is None:  # it was deleted before this moment
         obj = next((one.object for one in reversed(past) if one.object is not None and one.revision <= here), None)
         at = moment if obj is None else holding(obj.mod_revision)
+    if obj is None and last is not None and not visit.given("at") and visit.dataset.is_repository:
+        obj = last.object  # it was created after the newest backup
+        at = holding(last.revision)
     if obj is None:
         raise errors.OBJECT_NOT_FOUND.error(
             f"{resource.group_resource} {name} does not exist at revision {here}",
@@ -95,7 +98,6 @@ def page(visit: Visit) -> Answer:
     related = relatives(visit, resources, identity, shown.json or {}, at)
     versions = versions_of(found, deleted, here, functools.partial(_version_link, visit, holding))
     has_changed = any(one.revision > here and not one.is_quiet for one in versions)
-    last = next((one for one in reversed(past) if one.object is not None), None)
     is_gone = bool(past) and past[-1].object is None and last is not None
     restore = object_back(visit, identity, holding(last.revision)) if is_gone and last is not None else ""
     values: dict[str, Any] = {
@@ -107,6 +109,7 @@ def page(visit: Visit) -> Answer:
         "resource": resource.group_resource,
         "ruler": ruler,
         "versions": versions,
+        "period": period,
         "gone": _deletion(past, deleted),
         "restore": restore,
         "replace": object_back(visit, identity, moment, overwrites=True) if has_changed and not restore else "",
@@ -119,7 +122,7 @@ def page(visit: Visit) -> Answer:
         "object.html",
         f"{namespace} / {name}" if namespace else name,
         current="objects",
-        words=visit.command("kube", "history", "SOURCE", *where, given=(kind, name), moment=_newest(visit)),
+        words=visit.command("kube", "history", "SOURCE", *where, given=(kind, name), moment=Moment()),
         **values,
         **_lines(text_of, item),
         events=events_of(visit, identity, at),
@@ -128,18 +131,9 @@ def page(visit: Visit) -> Answer:
 
 
 def _newest(visit: Visit) -> Moment:
-    """The newest moment of the dataset. The state at this moment has the most versions of an object."""
+    """The newest moment of the dataset."""
     backups = visit.site.backups(visit.dataset)
     return Moment(backups[-1].at, 0, backups[-1]) if backups else Moment()
-
-
-def _past(state: State, resource: Resource, namespace: str, name: str) -> tuple[bytes, Sequence[Past]]:
-    layout = state.objects.layout
-    keys = [layout.key(resource, name, namespace, prefix=prefix) for prefix in layout.prefixes]
-    for key in keys:
-        if found := list(state.objects.versions(key)):
-            return key, found
-    return keys[0], ()
 
 
 def _written(obj: KubernetesObject) -> tuple[str, JsonObject]:
@@ -169,7 +163,7 @@ def _version_link(visit: Visit, holding: Callable[[int], Moment], revision: int,
     return visit.here(**query, status=1 if with_status else None)
 
 
-def _deletion(past: Sequence[Past], deleted: dict[Revision, Moments]) -> str | None:
+def _deletion(past: Sequence[KeptVersion], deleted: dict[Revision, Moments]) -> str | None:
     """When the object was deleted; empty if the time is not known, None if the object still exists."""
     if not past or past[-1].object is not None:
         return None
@@ -177,7 +171,7 @@ def _deletion(past: Sequence[Past], deleted: dict[Revision, Moments]) -> str | N
 
 
 def _difference(
-    visit: Visit, past: Sequence[Past], obj: KubernetesObject, values: dict[str, Any], where: Words,
+    visit: Visit, past: Sequence[KeptVersion], obj: KubernetesObject, values: dict[str, Any], where: Words,
     holding: Callable[[int], Moment],
 ) -> Answer:  # fmt: skip
     """The page for an address with `from`: the changes of the object since that revision."""

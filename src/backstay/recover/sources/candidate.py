@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from enum import Enum
@@ -155,10 +155,14 @@ class Candidate:
     """Whether its database counts even if its log or a backup contradicts it. A person chooses among what members serve."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """Reads the certificates and the configuration that were stored with the backup."""
+    may_have_deletion: bool = False
+    """Whether it is an extra backup whose history may have the state before a mass deletion that still awaits a decision."""
     is_incomplete: bool = False
     """Whether its host has found that it lacks a file of the control plane."""
     extra_backup_warning: Callable[[], str] = str
     """For an extra backup: says that it may have the result of an accident."""
+    deletion_notices: Callable[[], Iterable[str]] = tuple
+    """Names the namespaces and definitions that were deleted before this state."""
 
     def command_for_companions(self, directory: str) -> Command:
         """The command that writes the files of this backup into a new `directory`."""

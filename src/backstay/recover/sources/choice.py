@@ -198,6 +198,8 @@ def choose(
     row, *runners_up = _rows(comparison, reading)
     notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
     notices += _fates(comparison, reading.candidate, released=(*continued, *given_up))
+    comparison.add_last_states(usual)
+    notices += _last_states(comparison, reading.state)
     if is_named and files is None and own is not None and has_log and reading.unread is None:
         row, notice = _preview(comparison, own, reading, row)
         notices.insert(0, notice)
@@ -369,6 +371,7 @@ def _doubts(comparison: SourceComparison, reading: Reading) -> Iterator[str]:
         yield Routine(f"the records of {reading.name} are not verified yet; if they are damaged, backstay plans again")
     if reading.local.files is None and (warning := reading.candidate.extra_backup_warning()):
         yield warning
+    yield from reading.candidate.deletion_notices()
     if reading.damage:
         yield reading.damage
 
@@ -384,9 +387,16 @@ def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection
             yield f"{backup.name} is held as a backup from before a loss of data; {fate}"
         elif backup.is_before_gap:
             yield f"no later backup was compared with {backup.name}; {fate}"
-        elif backup.is_before_deletion and backup in comparison.states:
-            command = command_on_this_host(options_of(comparison, backup))
-            yield f"many keys were deleted after {backup.name}; to get that state instead, run `{command}`"
+
+
+def _last_states(comparison: SourceComparison, chosen: KnownState) -> Iterator[str]:
+    """The offer of each state just before a mass deletion, once: several repositories and their archives may have it."""
+    states = reversed(comparison.states.items())
+    by_revision = {state.fingerprint.revision: one for one, state in states if one.is_before_deletion}
+    for revision, before in by_revision.items():
+        if revision != chosen.fingerprint.revision:
+            command = command_on_this_host(options_of(comparison, before))
+            yield f"many keys were deleted after revision {revision}; to get that state instead, run `{command}`"
 
 
 def _why_foreign(member: LocalMember, reading: Reading) -> str:

@@ -90,13 +90,23 @@ class SourceComparison:
             for head in heads:
                 self._verify(head)
             for candidate in list(self.states):
-                if candidate in heads or self.left_out.get(candidate) is EMPTY or candidate.kind is Kind.ARCHIVE:
+                has_changes = candidate.kind is Kind.ARCHIVE or candidate.may_have_deletion
+                if candidate in heads or self.left_out.get(candidate) is EMPTY or has_changes:
                     caught(partial(self._add_state_before_deletion, candidate))
             for candidate in [candidate for candidate, why in self.left_out.items() if why is _WENT_BACK]:
                 caught(partial(self._add_state_of_recovery, candidate))
             if known == (len(self.states), len(self.unreadable)) and set(usable) <= set(self.states.values()):
                 _log.info("sources that no other one contains: %s", ", ".join(head.name for head in heads) or "none")
                 return heads
+
+    def add_last_states(self, candidates: Sequence[Candidate]) -> None:
+        """Find the state before a mass deletion that awaits a decision, also if a person has named the source."""
+        for candidate in (one for one in candidates if one.may_have_deletion):
+            if any(one.is_before_deletion for one in self.states):
+                return
+            self.add([candidate])
+            if candidate in self.states:
+                caught(partial(self._add_state_before_deletion, candidate))
 
     def open(self, candidate: Candidate) -> Reading:
         """`candidate` as the source of a plan. Raises as `Reader.read` does."""

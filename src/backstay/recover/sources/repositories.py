@@ -14,10 +14,13 @@ from functools import partial
 
 from backstay import errors
 from backstay.backups.companions.usable import with_lost_files
+from backstay.backups.deletions.log import Deletion
+from backstay.backups.deletions.summary import MOST_SHOWN, list_deletions
 from backstay.backups.restore.restore import plan_restore, restore
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
+from backstay.errors.suggest import fragment
 from backstay.formats.assessment import Answer
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import points_before_gaps, released_backups
@@ -33,7 +36,12 @@ from backstay.repository.points.companions import CompanionFile, companions_of, 
 from backstay.repository.points.extra_backups import extra_backup_warning, regular_backups
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import has_most_keys_back, read_break_holds, recovery_that_released
+from backstay.repository.retention.break_holds import (
+    has_most_keys_back,
+    read_break_holds,
+    recovery_that_released,
+    with_extra_backups,
+)
 from backstay.repository.retention.pins import reserved
 from backstay.runtime.clock import Clock
 from backstay.sources.repository.open import open_state
@@ -63,16 +71,22 @@ class Backups:
     remembered: Sequence[LastBackup] = ()
     rolled_back: Collection[str] = ()
     is_last_resort: bool = False
+    deletions: Sequence[Deletion] = ()
+    """Those that this host remembers."""
 
     def candidates(self) -> Iterator[Candidate]:
         """The candidates, newest history first. Raises the errors of the storage."""
         catalogue = read_catalogue(self.repository)
         released = released_backups(self.repository, catalogue, rolled_back=self.rolled_back)
         held, proven = set[str](), set[str]()
+        with_last_state = set[str]()
         with suppress(*DAMAGE):  # `status` reports that
             for hold in read_break_holds(self.repository):
                 if hold.release is None or recovery_that_released(hold) in self.rolled_back:
                     held.update(hold.points)
+                    if not has_most_keys_back(self.repository, hold):
+                        (extended,) = with_extra_backups(self.repository, [hold], self.points)
+                        with_last_state.update(extended.points[len(hold.points) :][-BACKUPS_PER_HISTORY:])
                     if not hold.is_suspicion and not has_most_keys_back(self.repository, hold):
                         proven.update(hold.points)
         uncompared = {
@@ -80,7 +94,7 @@ class Backups:
             for cluster in {point.cluster for point in self.points}
             for point in points_before_gaps(self.repository, catalogue, cluster, self.remembered)
         }
-        known = held | uncompared | ({backup.id for backup in self.remembered} - released)
+        known = held | with_last_state | uncompared | ({backup.id for backup in self.remembered} - released)
         known |= hidden_by_stale(self.points) - released
         of_spares = self._of_spares()
         histories = sorted(self._histories(), key=lambda history: history[-1].lineage not in of_spares)
@@ -98,13 +112,16 @@ class Backups:
                     later = replace(
                         backups.candidate(State(point)),
                         is_held=point.id in held,
+                        may_have_deletion=point.id in with_last_state,
                         is_suspected=point.id in held - proven,
                         is_before_gap=point.id in uncompared,
                         successor=None if point.id in known else later,
                     )
                     is_released = any(one.id in released for one in history[-1 - age :])
                     later.is_released = is_released and not (later.is_held or later.is_before_gap)
-                    yield from backups._archive(point, later) if later.is_held or not age else ()
+                    yield from (
+                        backups._archive(point, later) if later.is_held or later.may_have_deletion or not age else ()
+                    )
                     yield later
 
     def without_spares(self, *, unless: str) -> Backups:
@@ -163,7 +180,17 @@ class Backups:
             companions=partial(self._completed_companions, point),
             is_incomplete=point.assessment.complete is Answer.NO,
             extra_backup_warning=partial(extra_backup_warning, self.repository, point) if is_backup else str,
+            deletion_notices=partial(self._deletion_notices, point, revision or 0),
         )
+
+    def _deletion_notices(self, point: Manifest, revision: int) -> Iterator[str]:
+        """What a state at `revision` lacks because it was deleted, and where this repository has the state before that."""
+        whole = {one.id for one in self.points if one.lineage == point.lineage and not one.is_state_only}
+        here = (one.saved_in([saved for saved in one.saved_states if saved.backup in whole]) for one in self.deletions)
+        earlier = [one for one in here if one.state and (one.revision or revision) < revision]
+        for listed in list_deletions(earlier, self.name, "")[:MOST_SHOWN]:
+            at = fragment("--at {}", listed.deletion.state)
+            yield f"this data lacks the deleted {listed.what}; `{at}` is its last state, also for `kube restore`"
 
     @contextmanager
     def explained(self) -> Iterator[None]:

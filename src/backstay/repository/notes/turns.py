@@ -4,6 +4,7 @@ turns/<cluster>/hosts/<key>-20261125020003          a heartbeat of one host
 turns/<cluster>/claims/20261124020001-<lineage>-0   the first claim of the backup that follows the one of this time
 turns/<cluster>/claims/20261124140731-extra-0       the same for an extra backup
 turns/<cluster>/notices/4711                        the claim of the notice about what etcd had created at this revision
+turns/<cluster>/notices/archived-<backup>-120-4800  the claim that the archive after this backup has these revisions
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from backstay import errors
@@ -23,6 +25,7 @@ from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "turns/"
 _KEPT_CLAIMS = 8
+_ARCHIVED = re.compile(r"/archived-([0-9a-f]{16}-[0-9]+)-([0-9]{1,19})-([0-9]{1,19})$")
 _NOTICES_KEPT = timedelta(days=30)
 
 
@@ -42,6 +45,20 @@ class Claim:
 
     time: datetime
     host: str
+
+
+@dataclass(frozen=True, slots=True)
+class ArchivedRange:
+    """The archive after `backup` has every revision from `first` to `last`. `host` has stored it, if that is another one."""
+
+    backup: str
+    first: int
+    last: int
+    host: str = ""
+
+    def has_change_after(self, revision: int) -> bool:
+        """Whether it has the state at `revision`, and the change that has ended it."""
+        return self.first <= revision < self.last
 
 
 class TurnNotes:
@@ -78,6 +95,20 @@ class TurnNotes:
     def claim_notice(self, create_revision: int, noticed: datetime, key: SigningKey) -> Claim | None:
         """Claim the notice about a deleted namespace, whose name the storage must not learn. Returns as `claim` does."""
         return self._claim(f"{self._notices}{create_revision}", noticed, key)
+
+    def claim_archived(self, archived: ArchivedRange, now: datetime, key: SigningKey) -> None:
+        """Tell the hosts that cannot decrypt the batches of this one how far they reach."""
+        self._claim(f"{self._notices}archived-{archived.backup}-{archived.first}-{archived.last}", now, key)
+
+    def read_archived(self, lineage: str, revisions: Collection[int]) -> Iterator[ArchivedRange]:
+        """The valid claims of archives that have the change after one of `revisions`."""
+        for name in self._names(f"{self._notices}archived-{lineage}-"):
+            if (parts := _ARCHIVED.search(name)) is None:
+                continue
+            archived = ArchivedRange(parts[1], int(parts[2]), int(parts[3]))
+            if any(map(archived.has_change_after, revisions)):
+                notes = read_notes(self._repository, name, _one_of([name]), "claim", _decode_claim)
+                yield from (replace(archived, host=claim.host) for _, claim in notes)
 
     def prune_notices(self, now: datetime) -> None:
         """Delete the claims of old notices."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 
 from backstay import errors
@@ -15,6 +16,7 @@ from backstay.formats.break_kind import BreakKind, encode_hold_reason
 from backstay.repository.lineage.catalogue import DAMAGE, read_manifest
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.releases import read_releases
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.record.events import record_break
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.holds import Hold, put_hold, read_holds
@@ -77,6 +79,23 @@ def open_breaks(
     """The holds for the breaks of `cluster`, or of all clusters, about which nobody has decided. See `read_break_holds`."""
     holds = (hold for hold in read_break_holds(repository, damage) if hold.release is None)
     return [hold for hold in holds if not cluster or _cluster_of(repository, hold) in ("", cluster)]
+
+
+def with_extra_backups(repository: Repository, holds: Iterable[Hold], points: Sequence[Manifest]) -> list[Hold]:
+    """`holds`, where one for a deletion also has the extra backups among `points` from its first backup up to its own time.
+
+    They have the state just before the deletion, in their history or in the archive after them.
+    """
+    by_id = {point.id: point for point in points}
+
+    def extended(hold: Hold) -> Hold:
+        first = next((by_id[name] for name in hold.points if name in by_id), None)
+        if not hold.is_for_deletion or first is None:
+            return hold
+        between = [one for one in points if one.cluster == first.cluster and first.time < one.time <= hold.time]
+        return replace(hold, points=(*hold.points, *sorted(extra_backups(repository, between) - set(hold.points))))
+
+    return list(map(extended, holds))
 
 
 def has_most_keys_back(repository: Repository, hold: Hold) -> bool:

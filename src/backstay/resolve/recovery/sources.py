@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.companions.paths import encryption_configurations
+from backstay.backups.deletions.look import read_log
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form
 from backstay.crypto.key_slots import AgeIdentity
@@ -394,6 +395,7 @@ class RecoverySources(Closing):
             clock=self._clock,
             progress=self._progress,
             remembered=[backup for backups in self.own_backups for backup in backups],
+            deletions=read_log(access.state_directory, points[-1].cluster).deletions if points else (),
             rolled_back={
                 one.record.member
                 for one in earlier_recoveries(self._host, None)

@@ -42,6 +42,7 @@ from backstay.resolve.deletions import deletion_summary
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.saved_states import naming_last_states
 from backstay.resolve.status.keys_on_host import keys_on_host
 from backstay.resolve.status.rebuilt_host import unstarted_backups
 from backstay.resolve.status.timer import TIMER_REMOVED, timer_note
@@ -113,6 +114,9 @@ def cluster_status(
     copies = wiring.copies(cluster, promise)
     asking = {copy.name: _asking(copy) for copy in copies if copy.name not in (unreachable or ())}
     answers = {**(unreachable or {}), **ThreadedWorkers().work(asking, ASKING_SECONDS)}
+    for name, answer in answers.items():
+        if isinstance(answer, CopyState) and answer.breaks:
+            answers[name] = replace(answer, breaks=naming_last_states(answer.breaks, cluster, wiring.access))
     by_name = {copy.name: copy for copy in promise_of(cluster).copies}
     problems = present_problems(wiring.access.state_directory, cluster.name, now)
     journal = RunJournal(wiring.access.state_directory, cluster.name, LocalDisk(), cluster.places)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
@@ -16,12 +17,15 @@ from backstay.cli.options.shared import Format
 from backstay.cli.output.terminal import painted, wants_colours
 from backstay.kube.resource_arguments import ask
 from backstay.resolve.kube_settings import KubeSettings
+from backstay.resolve.sources import find_repository
 
 if TYPE_CHECKING:
     from backstay.kube.history.revisions import ObjectRevision
     from backstay.kube.objects import Objects
     from backstay.kube.objects.revision_times import Moments
+    from backstay.kube.values import KubernetesObject
     from backstay.text.values import Revision
+    from backstay.undelete.object_history import FindKeys
 
 
 _SHOWN_FIELDS = 12
@@ -53,24 +57,34 @@ def history(
     limit: int | None,
     kube: KubeSettings,
 ) -> None:
-    """Show every revision of one object that SOURCE still stores, oldest first; for a repository, also those of earlier backups.
+    """Show every revision of one object that SOURCE still stores, oldest first; for a repository, those of all kept days.
+
+    It reads all backups, the archive and the running etcd, and a last line names that period. With --at, it reads only that backup,
+    and those on which it builds.
 
     The authors come from `metadata.managedFields`. etcd does not store when an object was deleted, so backstay estimates that
     from the timestamps of Leases and Events at nearby revisions. If compaction has removed the first revision, the first line
     says `found` instead of `created`. You can also name a deleted object.
     """
     from backstay.kube.history.revisions import revisions_of
-    from backstay.kube.objects.revision_times import moments_around
 
-    with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
-        key = _key(words, objects, namespace)
-        past = ((version.revision, version.object) for version in objects.versions(key))
-        found = list(revisions_of(past, show_secrets=show_secrets))
-        if not found:
-            what, where = f"{' '.join(words)} has no stored revision", f"revision {objects.revision}"
-            raise errors.OBJECT_NOT_FOUND.error(what, where=where)
-        found = found[-limit:] if limit else found
-        deleted = moments_around(objects, (entry.revision for entry in found if entry.object is None))
+    find_keys = partial(_keys, words, namespace)
+    repository = find_repository(source, kube.sources.access)
+    if repository is None or repository[1] or kube.sources.at or kube.revision:
+        read = _read_one_state(call, kube, source, find_keys)
+        if repository is not None:
+            read = read._replace(
+                period="other backups were not read; for all kept days, name no backup and no revision"
+            )
+    else:
+        read = _read_repository(call, kube, source, find_keys)
+    found = list(revisions_of(read.versions, show_secrets=show_secrets))
+    if not found:
+        raise errors.OBJECT_NOT_FOUND.error(
+            f"{' '.join(words)} has no stored revision", where=read.where, why=read.period
+        )
+    found = found[-limit:] if limit else found
+    deleted = read.deleted
     with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
         for entry in found:
             secrets.count(entry.object if entry.fields else None)
@@ -78,10 +92,38 @@ def history(
             click.echo(_text(found, deleted, most=None if all_fields else _SHOWN_FIELDS), color=wants_colours())
         else:
             call.show([_plain(entry, deleted.get(entry.revision)) for entry in found], lambda: "")
+    if read.period:
+        call.reporting.note(read.period)
 
 
-def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> bytes:
-    """The key of the object, which may be deleted."""
+class _Read(NamedTuple):
+    versions: list[tuple[Revision, KubernetesObject | None]]
+    deleted: Mapping[Revision, Moments]
+    where: str
+    period: str = ""
+
+
+def _read_one_state(call: Call, kube: KubeSettings, source: str, find_keys: FindKeys) -> _Read:
+    from backstay.kube.objects.revision_times import moments_around
+
+    with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
+        past = next(filter(None, (list(objects.versions(key)) for key in find_keys(objects))), [])
+        deleted = moments_around(objects, (one.revision for one in past if one.object is None))
+        return _Read([(one.revision, one.object) for one in past], deleted, f"revision {objects.revision}")
+
+
+def _read_repository(call: Call, kube: KubeSettings, source: str, find_keys: FindKeys) -> _Read:
+    from backstay.undelete.object_history import read_object_history
+
+    past, period = read_object_history(
+        kube.sources, source, kube.settings(), find_keys, call.reporting, kube.store_keys
+    )
+    deleted = {one.revision: one.deleted for one in past if one.object is None}
+    return _Read([(one.revision, one.object) for one in past], deleted, source, period.describe(call.now()))
+
+
+def _keys(words: tuple[str, ...], namespace: str | None, objects: Objects) -> list[bytes]:
+    """The keys that the object may have."""
     question = ask(words, objects, namespace=namespace, everywhere=False)
     if not question.is_single:
         raise errors.USAGE.error(
@@ -89,15 +131,10 @@ def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> byt
             next_step="name one object: TYPE NAME, TYPE/NAME or its key",
         )
     request = question.requests[0]
-    if request.resource is not None:
-        where = question.namespace or ""
-        keys = [
-            objects.layout.key(request.resource, request.name, where, prefix=prefix)
-            for prefix in objects.layout.prefixes
-        ]
-    else:
-        keys = list(objects.layout.candidates(request.key))
-    return next((key for key in keys if next(objects.versions(key), None) is not None), keys[0])
+    layout = objects.layout
+    if request.resource is None:
+        return list(layout.candidates(request.key))
+    return [layout.key(request.resource, request.name, question.namespace or "", prefix=one) for one in layout.prefixes]
 
 
 def _text(found: list[ObjectRevision], deleted: Mapping[Revision, Moments], *, most: int | None) -> str:

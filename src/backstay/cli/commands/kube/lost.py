@@ -140,7 +140,7 @@ def lost(
             found.append((change.key, lines, {} if is_text else render.change_plain(safe)))
         with call.reporting.waiting("reading the history"):
             times = deletions(after, set(deleted))
-        others = [one for one in of_week.listed if one.deletion.key.encode() not in deleted] if of_week else []
+        others = of_week.besides_keys(deleted) if of_week else []
         is_absent = not (counts or earlier or others) and warn_if_absent(
             (before, after), resources, namespace, call.reporting
         )

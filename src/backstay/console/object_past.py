@@ -1,0 +1,46 @@
+"""The past of one object for its page. For a repository, that is all kept days, up to the running etcd."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from backstay.console.request_context import Moment, Visit
+from backstay.console.site import FRESH_SECONDS
+from backstay.kube.objects import Objects
+from backstay.kube.objects.revision_times import Moments, moments_around
+from backstay.undelete.object_history import KeptVersion
+
+
+class ObjectPast(NamedTuple):
+    """The `versions`, oldest first. `holding` returns the moment at which the version of a revision can be read."""
+
+    versions: Sequence[KeptVersion]
+    holding: Callable[[int], Moment]
+    period: str = ""
+
+
+def read_past(visit: Visit, newest: Objects, keys: Sequence[bytes]) -> ObjectPast:
+    """The past of the object with one of `keys`. Raises the errors of reading."""
+    if visit.dataset.is_repository:
+        return _in_repository(visit, keys)
+    past = next(filter(None, (list(newest.versions(key)) for key in keys)), [])
+    deleted = moments_around(newest, (one.revision for one in past if one.object is None))
+    versions = [KeptVersion(one.revision, one.object, deleted.get(one.revision, Moments("", ""))) for one in past]
+    revisions = [one.revision for one in past]
+    return ObjectPast(versions, functools.partial(visit.moment_holding, revisions, newest.source.compact_revision))
+
+
+def _in_repository(visit: Visit, keys: Sequence[bytes]) -> ObjectPast:
+    site = visit.site
+    name = (visit.dataset.name, keys[0].hex(), len(visit.dataset.backups), int(site.clock.monotonic() / FRESH_SECONDS))
+    versions, period = visit.cache.remembered(name, lambda: site.object_history(visit.dataset, lambda _: keys))
+    after_backups = {int(one.revision): one.after_backup for one in versions}
+
+    def holding(revision: int) -> Moment:
+        if (place := after_backups.get(revision)) and (backup := visit.dataset.backup(place[0])):
+            return Moment(backup.at, place[1], backup)
+        return visit.moment_holding(list(after_backups), 0, revision)
+
+    return ObjectPast(versions, holding, period.describe(site.clock.now()))
