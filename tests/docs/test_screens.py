@@ -290,7 +290,7 @@ def demo(directory: Path) -> Iterator[tuple[str, str]]:
     environment = {"HOME": str(directory), "TMPDIR": str(directory), "NO_COLOR": "1", "USER": "op"}
     status, said = on_a_terminal("demo", "--no-console", "--quiet", environment=environment)
     assert status == 0, said
-    said = re.sub(r"(?<=kept until )[^.]+|(?<=objects\), ).+ UTC", "#", said)
+    said = re.sub(r"(?<=kept until )[^.]+|(?<=saved up to ).+(?= ago)|(?<=objects\), ).+ UTC", "#", said)
     yield "demo", "$ backstay demo --no-console\n" + _SECONDS.sub("#", _CLOCK.sub("#", _stable(said)))
     (directory / "backup.db").write_bytes(read_snapshot("before"))
     words = ("console", "backup.db", "--no-browser", "--port", "0", "--quiet")

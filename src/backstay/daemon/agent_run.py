@@ -103,7 +103,7 @@ class AgentRun(BaseRun):
             report = replace(report, restarts=archive.restart(working, lambda: self._read_cluster(self._connect())))
         if any(copy.stored for copy in (*report.outcomes, *report.extra, *report.restarts)):
             archive.catch_up()
-        return report
+        return replace(report, with_new_changes=tuple(name for name in report.copies if name in archive.extended))
 
     def look_for_deletions(self) -> None:
         """Find what was deleted since the last run, and whether the archive has its last state."""

@@ -61,7 +61,7 @@ STORY = (
         "Later, etcd has compacted its history, and somebody looks", ("backstay status",), is_after_compaction=True
     ),
     Chapter(
-        "Bring everything back, also the new Secret, while the cluster keeps running",
+        "Bring everything back, also the new Secret, while the cluster runs",
         (
             "backstay kube restore -n production --yes",
             "kubectl get secret new-key -n production",

@@ -100,6 +100,8 @@ class AgentReport:
     """The host to which this run has left a due backup."""
     extra: tuple[CopyOutcome, ...] = ()
     """The results of an extra backup after a deletion."""
+    with_new_changes: tuple[str, ...] = ()
+    """The repositories in which this run has archived changes."""
     restarts: tuple[CopyOutcome, ...] = ()
     """The extra backup with which the archive of a timer has begun again."""
 

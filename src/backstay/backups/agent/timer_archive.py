@@ -79,6 +79,8 @@ class TimerArchive:
     workers: Workers
     pass_on: Callable[[Sequence[StoredRecord]], None]
     """Gets the changes that were read, for the look for deletions."""
+    extended: set[str] = field(default_factory=set)
+    """The repositories that have got new changes."""
     _ended: dict[str, HistoryEndsError] = field(default_factory=dict)
     """Why the archive cannot go on, by repository."""
     _working: threading.Lock = field(default_factory=threading.Lock)
@@ -194,6 +196,8 @@ class TimerArchive:
         if status.known is None:
             return replace(report, paused="etcd has more changes than one run can read")
         if status.revision != before.revision:
+            if status.until is not None:
+                self.extended.add(copy.name)
             report = replace(report, last_batch=0 if status.until is None else int(status.until.timestamp()))
         return replace(report, until=status.known, revision=status.revision, paused="")
 

@@ -161,9 +161,11 @@ def _verdict(cluster: ClusterStatus) -> Iterator[str]:
 
 
 def _saved_changes(cluster: ClusterStatus) -> str:
+    """The sentence about an archive that the timer keeps up to date."""
     if cluster.archived is None or all(report.paused for report in cluster.kept_changes.values()):
         return ""
-    return f" Changes are saved up to {age_text(max(cluster.now - cluster.archived, timedelta()))} ago."
+    age = max(cluster.now - cluster.archived, timedelta())
+    return f" Changes are saved up to {age_text(age)} ago." if age < timedelta(hours=1) else ""
 
 
 def _etcd_lines(cluster: ClusterStatus) -> Iterator[str]:

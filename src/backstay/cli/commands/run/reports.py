@@ -51,6 +51,8 @@ def show_result(call: Call, result: RunResult) -> None:
         text = agent_text(report, result.restored, every_repository=call.reporting.shows_rows)
         if report.extra:
             text = f"{text}\n{_extra_text(report)}" if report.due else _extra_text(report)
+        elif report.with_new_changes and not report.due:
+            text += f"\n  the latest changes were saved to {' and '.join(report.with_new_changes)}"
     else:
         data = maintenance_plain(report)
         text = maintenance_text(report)
