@@ -31,12 +31,19 @@ def reaches_etcd(site: Site, dataset: Dataset) -> bool:
 
 
 def archived_deletions(visit: Visit, live: State, listed: Sequence[ListedDeletion]) -> list[Notice]:
-    """The last deletions of single objects in all kept days. A comparison with a backup lacks their last changes."""
+    """The last deletions of single objects in all kept days. A comparison with a backup lacks their last changes.
+
+    The search can take minutes, so the page first only offers it.
+    """
     site = visit.site
     status = site.status_of(visit.dataset)
     if status is None or status.archived is None:
         return []
     namespace = visit.given("ns")
+    if not visit.given("search"):
+        details = "This page compares two states. A search also finds what came and went between them, or earlier."
+        between = {"from": visit.given("from"), "to": LIVE, "ns": namespace, "search": "1"}
+        return [Notice(title="Search all kept days", details=details, steps=(), between=between, tone=Tone.UNKNOWN)]
     name = (visit.dataset.name, "deletions", namespace, int(site.clock.monotonic() / FRESH_SECONDS))
     try:
         found = visit.cache.remembered(
@@ -47,6 +54,8 @@ def archived_deletions(visit: Visit, live: State, listed: Sequence[ListedDeletio
     except errors.BackstayError as problem:
         visit.remarks += (f"Earlier days were not searched for deletions: {problem.what}.",)
         return []
+    if not found:
+        visit.remarks += ("The last deletion in the kept days, if there is one, has left nothing missing.",)
     told = {one.deletion.key.encode() for one in listed}
     return [_notice_of_objects(visit, lost) for lost in found if told.isdisjoint(obj.key for obj in lost.objects)]
 

@@ -89,7 +89,9 @@ class ExtraBackups:
         now = self.clock.now()
         sought = [one for one in self._waiting if one.saved is None]
         revisions = {one.revision for one in sought if one.revision is not None}
-        for copy in archiving_copies(self.promised, self._repositories) if revisions else ():
+        if not revisions:
+            return
+        for copy in archiving_copies(self.promised, self._repositories):
             until = (now + copy.retention.all_within).timestamp()
             for archived in self._ask_repository(copy, partial(find_archived, revisions=revisions, now=now)) or ():
                 saved = SavedState(
