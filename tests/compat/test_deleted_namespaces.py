@@ -392,6 +392,22 @@ def test_a_plain_copy_alone_saves_the_last_state(hosts: TimerHosts, cluster: Nam
     assert cluster.has("secrets/production/later")
 
 
+def test_the_hold_of_a_plain_copy_keeps_the_last_state_before_a_mass_deletion(
+    hosts: TimerHosts, cluster: Namespaces
+) -> None:
+    cluster.create("large", 80, days_ago=30)
+    set_up_plain_copy(hosts, cluster)
+    hosts.wait(minutes=2)
+    cluster.put(made("Secret", "later", namespace="large"))
+    cluster.delete("large")
+    for _ in range(4):
+        hosts.timer(status=3)
+        cluster.compact()
+        hosts.wait(days=5)
+    hosts.paste(hosts.type("status").out, "--identity", hosts.key)
+    assert cluster.has("secrets/large/later")
+
+
 @pytest.mark.parametrize("is_running", [True, False])
 def test_only_a_running_archive_makes_the_extra_backup_needless(
     hosts: TimerHosts, cluster: Namespaces, *, is_running: bool
