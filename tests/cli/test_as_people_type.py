@@ -177,7 +177,7 @@ SLIPS = [
     ("--config|backstay.toml", 2, "The command is missing"),
     ("cron", 2, "Did you mean `backstay deploy systemd --start`?"),
     ("repo-info", 2, "Did you mean `backstay show`?"),
-    ("backup|now", 2, "Did you mean `backstay run --now`?"),
+    ("backup|now", 2, "Did you mean `backstay backup`?"),
     ("run|shop", 2, "If this argument is a cluster, write `--cluster shop`"),
     ("deploy|systemd|--cluster|shop", 2, "Write the value without the option"),
     ("restore|near|--latest", 2, "Did you mean `--at`?"),
