@@ -1,1 +1,1 @@
-"""The tests, sorted by the harm they prevent (see CONTRIBUTING.md), and what they share."""
+"""The tests, sorted by the harm they prevent (see README.md), and what they share."""

@@ -22,6 +22,7 @@ MOVED = {
     ROOT / "CHANGELOG.md": "changelog.md",
     ROOT / "SECURITY.md": "security.md",
     ROOT / "CONTRIBUTING.md": "contributing.md",
+    ROOT / "tests/README.md": "tests.md",
     ROOT / "bench/README.md": "benchmarks.md",
     ROOT / "bench/results.md": "benchmark-results.md",
 }

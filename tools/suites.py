@@ -1,4 +1,4 @@
-"""The test suites: the folders, the command and the limits of each. CONTRIBUTING.md has the same table.
+"""The test suites: the folders, the command and the limits of each. tests/README.md has the same table.
 
 The folder of a test decides its suite. `suites_of` has the exceptions.
 """

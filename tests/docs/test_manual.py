@@ -9,7 +9,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
-PAGES = sorted((*ROOT.glob("*.md"), *DOCS.rglob("*.md")))
+PAGES = sorted((*ROOT.glob("*.md"), ROOT / "tests/README.md", *DOCS.rglob("*.md")))
 MOST_TERMS = 15
 _FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
 

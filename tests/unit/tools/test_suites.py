@@ -14,7 +14,7 @@ from tools.run_tests import SCHEDULING
 from tools.suites import BY_FOLDER, INTEGRATION, LABS, RECOVERY, SOAK, SUITES, TEST, Suite, folders_to_search, suites_of
 
 ROOT = Path(__file__).parents[3]
-CONTRIBUTING = (ROOT / "CONTRIBUTING.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "tests/README.md").read_text(encoding="utf-8")
 CONFIGURATION = """\
 [pytest]
 addopts = -p tests.support.harness.suite_selection -p no:backstay -p no:cacheprovider --import-mode=importlib
@@ -28,10 +28,10 @@ def test_case(case):
 """
 
 
-def test_every_folder_with_tests_is_in_a_suite_and_in_contributing() -> None:
+def test_every_folder_with_tests_is_in_a_suite_and_in_the_page_about_tests() -> None:
     with_tests = {path.relative_to(ROOT / "tests").parts[0] for path in (ROOT / "tests").rglob("test_*.py")}
     assert with_tests == BY_FOLDER.keys()
-    documented = dict(re.findall(r"^\| `tests/(\w+)` \| `([\w-]+)` \|", CONTRIBUTING, re.MULTILINE))
+    documented = dict(re.findall(r"^\| `tests/(\w+)` \| `([\w-]+)` \|", PAGE, re.MULTILINE))
     assert documented == {folder: suite.name for folder, suite in BY_FOLDER.items()}
 
 
@@ -43,7 +43,7 @@ def test_a_suite_has_its_command_and_something_runs_it(suite: Suite) -> None:
     callers = "".join(path.read_text() for path in (ROOT / ".ci/run", *ROOT.glob(".github/workflows/*.yml")))
     assert re.search(rf"^[^#\n]*(make |target: (\[.*)?){suite.name}(?![\w-])", callers, re.MULTILINE)
     if suite.budget_minutes is not None:
-        assert re.search(rf"^\| `{suite.command}` \|.*\| {suite.budget_minutes} \|$", CONTRIBUTING, re.MULTILINE)
+        assert re.search(rf"^\| `{suite.command}` \|.*\| {suite.budget_minutes} \|$", PAGE, re.MULTILINE)
 
 
 @pytest.mark.parametrize(
