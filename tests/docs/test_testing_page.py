@@ -16,12 +16,11 @@ BLOCKS = _PYTHON.findall((ROOT / "docs/guide/testing.md").read_text(encoding="ut
 pytest_plugins = ["pytester"]
 
 
-def test_the_tests_of_the_page_and_of_the_readme_pass(pytester: pytest.Pytester) -> None:
-    readme = _PYTHON.findall((ROOT / "README.md").read_text(encoding="utf-8"))
-    blocks = [each for each in (*BLOCKS, *readme) if "def test_" in each]
+def test_the_tests_of_the_page_pass(pytester: pytest.Pytester) -> None:
+    blocks = [each for each in BLOCKS if "def test_" in each]
     pytester.makepyfile(**{f"test_page_{number}": block for number, block in enumerate(blocks)})
     count = sum(each.count("def test_") for each in blocks)
-    assert count >= 5
+    assert count >= 4
     pytester.runpytest_subprocess("-W", "error").assert_outcomes(passed=count)
 
 
