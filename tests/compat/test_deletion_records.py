@@ -295,3 +295,29 @@ def test_history_and_the_console_read_all_kept_days_and_name_the_period(hosts: T
         assert "This object is gone" in follow(console, "/etcd/object/configmaps/production/brief")
         assert re.search(r"Deleted: \S+ ?\S*brief", follow(console, "/etcd/changes?search=1"))
         assert "Search all kept days" in follow(console, "/etcd/changes")
+
+
+def test_a_search_that_skips_quiet_days_finds_both_deletions_of_an_object(
+    hosts: TimerHosts, cluster: Namespaces, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("backstay.kube.history.losses._PARTS", (1, 2))
+    set_up(hosts, cluster)
+    last_revisions = []
+    for day in range(4):
+        for namespace in ("large", "large" if day % 2 else "production", "large", "large"):
+            cluster.put(made("ConfigMap", "passing", namespace=namespace, data={"day": str(day)}))
+            if namespace == "production":
+                last_revisions.append(cluster.client.maintenance.status().header.revision)
+            cluster.remove(f"configmaps/{namespace}/passing")
+            hosts.wait(minutes=2)
+            hosts.timer()
+        cluster.put(made("ConfigMap", "clock", namespace="large", data={"day": str(day)}))
+        hosts.timer()
+        forget(cluster)
+        hosts.wait(days=1)
+        hosts.timer()
+
+    said = hosts.type("kube", "restore", "-n", "production", "--yes", "-i", hosts.key)
+
+    assert {int(revision) for revision in re.findall(r"--at \S+@(\d+)", said.err)} == set(last_revisions), said.err
+    assert not cluster.has("configmaps/production/passing")

@@ -55,6 +55,7 @@ from backstay.sources.repository.replaced_versions import ReplacedVersions
 from backstay.telemetry import Reporter
 from backstay.text.values import Revision
 from backstay.undelete.recent_losses import Comparison, RecentLosses
+from backstay.undelete.relevance import Relevance
 
 _MOST_LISTED = 5
 
@@ -343,7 +344,13 @@ class StateSearch:
         return state_name(end.point.id, self._timeline.facts(end.point).revision, revision)
 
     def _losses(self, losses: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
-        """All losses that can be read, newest first. The history in a backup has no times."""
+        """The losses that can be read and may matter, newest first. The history in a backup has no times."""
+        relevance = Relevance(lambda: self._sought)
+        return relevance.noting(self._read_losses(losses, scope, present, relevance))
+
+    def _read_losses(
+        self, losses: Losses, scope: Scope, present: Present, relevance: Relevance
+    ) -> Iterator[Loss | Horizon]:
         yield from self._after_end(losses, scope, partial(Losses.since_end, present=present))
         for end, older in self._intervals(losses, scope):
             if self._ends[losses] != end:
@@ -352,9 +359,10 @@ class StateSearch:
             if older is None and self._behind_horizon:
                 yield from self._down_to_horizon(losses, end.point, first)
                 return
-            yield from (
-                _timed(loss, end.window) for loss in self._recent.within(losses, first, is_oldest=older is None)
-            )
+            found = self._recent.within(losses, first, is_oldest=older is None)
+            if end.window is not None:
+                found = relevance.unless_irrelevant(found, losses, first)
+            yield from (_timed(loss, end.window) for loss in found)
             if older is not None:
                 later, losses = losses.objects, self._open(older, scope)
                 if self._may_differ(older, end, first - losses.objects.revision):

@@ -38,6 +38,8 @@ from backstay.text.values import Revision
 
 _NEAR, _NEAR_WRITES = timedelta(minutes=1), 100
 """The longest pause within one accident: in time, or in writes if the times are unknown."""
+_PARTS = (30_000, 200_000)
+"""How many revisions the first readings of a long history go back."""
 _WITH_OWN_NEEDS = ("ServiceAccount", "PersistentVolumeClaim")
 
 Present = Callable[[KubernetesObject], JsonObject | None]
@@ -251,12 +253,24 @@ class Losses:
         A loss in another namespace can only show that an accident has no older part. So such losses may be left out if this history
         `is_oldest`: nothing older is searched.
         """
+        return self.among(Selection(seek=self._seek_nearby if is_oldest else self._seek_anywhere), first)
+
+    def among(self, selection: Selection, first: Revision) -> Iterator[Loss]:
+        """As `after`, for the keys of `selection`. It reads the newest part first, because most callers stop early."""
+        last = self.objects.revision
+        for length in _PARTS:
+            start = Revision(self.objects.revision - length)
+            if start - first > 2 * length:  # otherwise the rest is not much longer
+                yield from self._between(selection, start, last)
+                last = start
+        yield from self._between(selection, first, last)
+
+    def _between(self, selection: Selection, first: Revision, last: Revision) -> Iterator[Loss]:
         source, _ = self.objects.source, self.objects.resources
-        selection = Selection(seek=self._seek_nearby if is_oldest else self._seek_anywhere)
         writes = [
             (Revision(record.revision.main), record.item.key, is_ending)
             for record in source.records(selection, Revision(first + 1))
-            if record.revision.main <= self.objects.revision and self._may_matter(record.item.key)
+            if record.revision.main <= last and self._may_matter(record.item.key)
             if (is_ending := record.revision.tombstone or self._is_terminating(record.item))
             or self._counts(record.item)
         ]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import difflib
 import functools
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -82,10 +82,10 @@ class Past(NamedTuple):
 class Objects(Closing):
     """The objects of a source. Use it in a `with` block; it closes the source."""
 
-    def __init__(self, source: Source, settings: Settings) -> None:
+    def __init__(self, source: Source, settings: Settings, sample: Sequence[KeyValue] = ()) -> None:
         self.source = source
         self.settings = settings
-        self._sample = release_detection.sample(source, settings.prefixes or PREFIXES, settings.at)
+        self._sample = sample or release_detection.sample(source, settings.prefixes or PREFIXES, settings.at)
         self.layout = Layout(settings.prefixes or release_detection.used_prefixes(self._sample, PREFIXES))
 
     @property
@@ -119,12 +119,12 @@ class Objects(Closing):
     def at(self, revision: Revision) -> Objects:
         """The objects of the same source at another revision, in the form of the same release."""
         settings = replace(self.settings, at=revision, release=self.release, prefixes=self.layout.prefixes)
-        return Objects(self.source, settings)
+        return Objects(self.source, settings, self._sample)
 
     def as_in(self, release: Release) -> Objects:
         """The same objects as a server of `release` returns them."""
         settings = replace(self.settings, release=release, prefixes=self.layout.prefixes)
-        found = Objects(self.source, settings)
+        found = Objects(self.source, settings, self._sample)
         found.resources = self.resources  # including the resources that `learn` has added
         found._defined = self._defined
         found.layout.use(found.resources)

@@ -22,6 +22,7 @@ class FrameCache:
         self._limit = self._room = limit
         self._frames: OrderedDict[tuple[str, FrameIndex], Sequence[StoredRecord]] = OrderedDict()
         self._lock = threading.Lock()
+        self._keys: dict[bytes, bytes] = {}
 
     def get(self, run: str, frame: FrameIndex) -> Iterable[StoredRecord] | None:
         """The records of a frame; None if it is not kept."""
@@ -43,10 +44,15 @@ class FrameCache:
                 self._room += _size(oldest)
         return kept
 
+    def keys_of(self, records: Iterable[StoredRecord]) -> tuple[bytes, ...]:
+        """The distinct keys of `records`. Equal keys of different frames share their memory."""
+        return tuple(dict.fromkeys(self._keys.setdefault(record.key, record.key) for record in records))
+
     def clear(self) -> None:
         """Forget all frames."""
         with self._lock:
             self._frames.clear()
+            self._keys.clear()
             self._room = self._limit
 
 

@@ -124,6 +124,8 @@ class RunReader:
         """Whether the digests in the footer were found to lead to the digest in a signed manifest."""
         self._is_encrypted = header.suite is not Suite.PLAINTEXT
         self._is_name_checked = False
+        self._keys_of_frames: dict[int, tuple[bytes, ...]] = {}
+        """Of a batch, the keys in the frames that were read. Hundreds of batches span each key, but few have it."""
 
     def notes(self) -> bytes:
         """The notes in the last frame of a run of class `log`; empty if the run has no notes."""
@@ -171,6 +173,7 @@ class RunReader:
             number
             for number in range(start, stop)
             if frames[number].highest >= since and (seek is None or self._may_have_wanted(number, seek))
+            if not self._is_known_to_lack(number, first, end, seek)
         ]
         wanted = first
         for records in self._records_of(numbers, cache):
@@ -192,7 +195,7 @@ class RunReader:
     def newest(self, key: bytes, cache: FrameCache | None = None) -> StoredRecord | None:
         """The newest record of `key`; None if the run has no record of `key`. Reads only one frame."""
         number = bisect_right(self.footer.frames, key, hi=self._count, key=lambda frame: frame.first) - 1
-        if number < 0:
+        if number < 0 or self._is_known_to_lack(number, key, key + b"\0"):
             return None
         found = [record for records in self._records_of([number], cache) for record in records if record.key == key]
         return found[-1] if found else None
@@ -238,6 +241,19 @@ class RunReader:
         wanted = seek(frames[number].first)
         return wanted is not None and (number + 1 == self._count or wanted <= frames[number + 1].first)
 
+    def _is_known_to_lack(self, number: int, first: bytes, end: bytes, seek: Seek | None = None) -> bool:
+        """Whether an earlier reading of a frame has shown that it has no key for `within`."""
+        keys = self._keys_of_frames.get(number)
+        if keys is None:
+            return False
+        wanted: bytes | None = first
+        stop = bisect_left(keys, end) if end else len(keys)
+        while wanted is not None and (index := bisect_left(keys, wanted)) < stop:
+            wanted = keys[index] if seek is None else seek(keys[index])
+            if wanted == keys[index]:
+                return False
+        return True
+
     def _records_of(self, numbers: Sequence[int], cache: FrameCache | None) -> Iterator[Iterable[StoredRecord]]:
         """The records of each of some frames. The first call to the storage is small, because many readers stop early."""
         window: _Window | None = None
@@ -250,7 +266,10 @@ class RunReader:
             if window is None or number >= window.stop:
                 stop = next((stop for stop in range(number + 1, number + most) if stop not in wanted), number + most)
                 window, most = next(self._windows(number, stop)), min(4 * most, _MOST_FRAMES)
-            records = self._rows(frame, self._unpacked(window, number), _BEFORE_ALL)
+            records: Iterable[StoredRecord] = self._rows(frame, self._unpacked(window, number), _BEFORE_ALL)
+            if cache is not None and self._has_notes and number not in self._keys_of_frames:
+                records = list(records)
+                self._keys_of_frames[number] = cache.keys_of(records)
             yield records if cache is None else cache.add(self.name, frame, records)
 
     def _rows(self, frame: FrameIndex, content: bytes, previous: _Position) -> Generator[StoredRecord, None, _Position]:
