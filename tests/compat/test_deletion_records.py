@@ -157,6 +157,27 @@ def test_after_a_mass_deletion_all_name_the_last_state_and_the_hold_keeps_it(
     assert cluster.has("configmaps/large/today")
 
 
+def test_recover_does_not_undo_the_day_for_a_key_that_was_deleted_in_the_morning(
+    hosts: TimerHosts, etcd: EtcdProcess
+) -> None:
+    with Client(ConnectionOptions.of([etcd.endpoint])) as client:
+        client.kv.delete_range(b"/", range_end=b"0")
+        for number in range(20):
+            client.kv.put(b"/app/%d" % number, b"night")
+        client.kv.compact(client.maintenance.status().header.revision, physical=True)
+        hosts.set_up(["--endpoints", etcd.endpoint])
+        client.kv.delete_range(b"/app/0")
+        for value in (b"morning", b"noon", b"evening"):
+            last = client.kv.put(b"/app/1", value).header.revision
+            hosts.wait(hours=1)
+            hosts.timer()
+        client.kv.delete_range(b"/", range_end=b"0")
+        client.kv.put(b"/registry/leases/kube-system/scheduler", b"renewed")
+        hosts.wait(minutes=2)
+        hosts.timer()
+    assert f"at revision {last}, before many keys were deleted" in " ".join(plan_recovery(hosts, etcd).split())
+
+
 def test_the_definitions_of_one_accident_get_one_notice_and_one_command(hosts: TimerHosts, cluster: Namespaces) -> None:
     plurals = ("cars", "boats", "planes")
     for plural in plurals:

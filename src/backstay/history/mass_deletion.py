@@ -3,34 +3,93 @@
 from __future__ import annotations
 
 import re
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice, pairwise
 
 from backstay.formats.deletion_timestamp import is_terminating
 from backstay.formats.kubernetes_storage import is_of_pod
 from backstay.history.fingerprint import Fingerprint, KeyKind, is_counted, keys_of_pods, seek_counted
+from backstay.history.key_loss import has_fallen
+from backstay.policy.key_loss import PAUSE_SECONDS
 from backstay.sources.repository.source import RepositorySource
 from backstay.sources.selection import Selection
 from backstay.sources.source import Source
 from backstay.text.values import Revision
 
 _CASCADING = re.compile(rb"/(namespaces|customresourcedefinitions)/[^/]+$")
+_NEARLY_ALL = 0.9
+
+Life = tuple[int, int]
+"""The revisions at which a key was written, and deleted."""
 
 
 def revision_before_deletion(source: Source, state: Fingerprint, since: int, max_key_loss: float) -> int | None:
-    """The last revision from `since` on that had the most of the keys which are deleted now; None if these are too few.
+    """The last revision from `since` on before the loss of the keys which are deleted now; None if these are too few.
 
     `state` is the fingerprint of `source`. The deletion may have taken many revisions. Raises the errors of reading.
     """
     start = Revision(max(since, source.compact_revision, 1))
     if not may_have_mass_deletion(state, start, max_key_loss):
         return None
-    if isinstance(source, RepositorySource):  # a day of an archive has millions of records
-        deleted_keys = source.deleted_keys(Revision(start + 1), seek_counted)
-        if sum(is_counted(key, 0) for key in deleted_keys) <= _allowed_loss(state, max_key_loss):
-            return None
+    allowed = _allowed_loss(state, max_key_loss)
+    if isinstance(source, RepositorySource) and _count_deleted(source, start) <= allowed:
+        return None
+    seconds = source.point.seconds if isinstance(source, RepositorySource) else {}
+    revision, most = last_state(_lives_of_deleted_keys(source, start), seconds)
+    return revision if most > allowed else None
+
+
+def revision_before_fall(archive: RepositorySource, since: Revision, max_key_loss: float) -> int | None:
+    """As `revision_before_deletion`, without a fingerprint; None unless the keys have fallen by that share after `since`."""
+    deleted = _count_deleted(archive, since)
+    if not deleted:
+        return None
+    enough = int(deleted / max_key_loss) + 1  # with so many keys, these deletions are no loss
+    backed_up = set(islice(_counted_keys(archive, since), enough))
+    if len(backed_up) == enough:
+        return None
+    before = backed_up - keys_of_pods(archive, since)
+    after = set(_counted_keys(archive, archive.revision)) - keys_of_pods(archive)
+    if not has_fallen(len(before), len(after), max_key_loss):
+        return None
+    revision, most = last_state(_lives_of_deleted_keys(archive, since), archive.point.seconds)
+    return revision if most else None
+
+
+def last_state(lives: Sequence[Life], seconds: Mapping[int, int]) -> tuple[int, int]:
+    """The revision before these keys were lost, and how many existed at once. `seconds` has an archive's revisions by time.
+
+    If nearly all went without a pause, the others are everyday deletions. Going back for those would undo hours of writes.
+    """
+    revision, most = _revision_with_most(lives)
+    for fall in _split_at_pauses(lives, seconds):
+        beginning, keys = _revision_with_most(fall)
+        if keys >= _NEARLY_ALL * most and beginning >= revision:
+            return beginning, most
+    return revision, most
+
+
+def _split_at_pauses(lives: Sequence[Life], seconds: Mapping[int, int]) -> Iterator[list[Life]]:
+    """The `lives` in the order of their ends. A group ends where `seconds` prove a pause."""
+    times = sorted(seconds, key=lambda second: (seconds[second], second))
+    revisions = [seconds[second] for second in times]
+    ordered = sorted(lives, key=lambda life: life[1])
+    fall = ordered[:1]
+    for (_, previous), (written, deleted) in pairwise(ordered):
+        between = times[bisect_left(revisions, previous) : bisect_left(revisions, deleted)]
+        if between and between[-1] - between[0] > PAUSE_SECONDS:
+            yield fall
+            fall = []
+        fall.append((written, deleted))
+    yield fall
+
+
+def _revision_with_most(lives: Iterable[Life]) -> tuple[int, int]:
+    """The last revision with the most of these `lives`, and their number."""
     changes: Counter[int] = Counter()
-    for created, deleted in _lives_of_deleted_keys(source, start):
+    for created, deleted in lives:
         changes[created] += 1
         changes[deleted] -= 1
     existing = most = best = 0
@@ -39,7 +98,7 @@ def revision_before_deletion(source: Source, state: Fingerprint, since: int, max
             most = existing
             best = revision - 1
         existing += changes[revision]
-    return best if most > _allowed_loss(state, max_key_loss) else None
+    return best, most
 
 
 def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) -> bool:
@@ -51,6 +110,16 @@ def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) 
     return since < state.compact_revision or deletions > _allowed_loss(state, max_key_loss)
 
 
+def _count_deleted(archive: RepositorySource, start: Revision) -> int:
+    """At most so many counted keys were deleted after `start`. This is quick, although a day has millions of records."""
+    return sum(is_counted(key, 0) for key in archive.deleted_keys(Revision(start + 1), seek_counted))
+
+
+def _counted_keys(source: Source, revision: Revision) -> Iterator[bytes]:
+    entries = source.keys(Selection(seek=seek_counted), revision, sizes=False)
+    return (entry.key for entry in entries if is_counted(entry.key, entry.lease))
+
+
 def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
     """How many keys may be deleted. A few that came and went while the store was young are not a mass deletion."""
     assert state.keys is not None
@@ -59,7 +128,7 @@ def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
     return max_key_loss * sum(state.keys.resources_without_pods().values())
 
 
-def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, int]]:
+def _lives_of_deleted_keys(source: Source, start: Revision) -> list[Life]:
     """The revisions at which each counted key that no longer exists was last created, and deleted."""
     counted = Selection(seek=seek_counted)
     of_pods = keys_of_pods(source, start)
@@ -68,7 +137,7 @@ def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, i
         for entry in source.keys(counted, start, sizes=False)
         if is_counted(entry.key, entry.lease) and entry.key not in of_pods
     }
-    deleted: dict[bytes, tuple[int, int]] = {}
+    deleted: dict[bytes, Life] = {}
     for revision, item in source.records(counted, Revision(start + 1)):
         created = existing.pop(item.key, None)
         # From a state in which a namespace is Terminating, Kubernetes would delete its objects again.

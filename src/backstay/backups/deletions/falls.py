@@ -11,8 +11,7 @@ from dataclasses import replace
 from backstay.backups.deletions.changes import Change
 from backstay.backups.deletions.log import Fall
 from backstay.history.fingerprint import is_counted
-
-_PAUSE_SECONDS = 60
+from backstay.policy.key_loss import PAUSE_SECONDS
 
 
 def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable[tuple[int, Fall]]:
@@ -29,4 +28,4 @@ def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable
 
 def has_ended(before: Fall, after: Fall, now: float) -> bool:
     """Whether a fall is over, because a look after a pause has found no further one."""
-    return not after.keys or (after.keys <= before.keys and now - before.time > _PAUSE_SECONDS)
+    return not after.keys or (after.keys <= before.keys and now - before.time > PAUSE_SECONDS)

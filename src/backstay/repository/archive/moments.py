@@ -56,6 +56,10 @@ class MomentReader(PointReader):
         self._is_compacted = False
 
     @property
+    def seconds(self) -> Mapping[int, int]:
+        return self._archived.seconds
+
+    @property
     def newest_revision(self) -> int:
         return self._archived.end
 

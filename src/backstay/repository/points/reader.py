@@ -56,6 +56,11 @@ class PointReader:
         self._window = max(_SMALLEST_WINDOW, min(WINDOW_BYTES, _ALL_WINDOWS // max(1, len(manifest.runs))))
 
     @property
+    def seconds(self) -> Mapping[int, int]:
+        """The revision of each second that the archive has noted after the backup; empty for a backup alone."""
+        return {}
+
+    @property
     def newest_revision(self) -> int:
         """The newest revision that can be read."""
         return self.facts.revision

@@ -27,9 +27,9 @@ from backstay.repository.run.rows import encode_entries, encode_rows
 from backstay.runtime.quick_dataclass import dataclass
 
 FRAME_BYTES = 1 << 20
+"""The approximate number of bytes of keys and values in one frame."""
 _LOG_FRAME_BYTES = 128 << 10
 """A restore holds one frame of each batch in memory, and a day has hundreds of batches."""
-"""The approximate number of bytes of keys and values in one frame."""
 
 _MOST_WAITING = 3
 _PACKERS = 2
