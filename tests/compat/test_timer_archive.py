@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
@@ -133,6 +134,53 @@ def test_a_time_between_two_runs_gives_the_run_before_it_and_says_so(day: Day) -
         said = day.hosts.type("restore", "--at", written, "--to", f"{len(written)}.db", "-o", "json")
         assert (said.status, json.loads(said.out)["revision"]) == (0, day.revisions[1])
         assert "the last known moment before" in said.err
+
+
+def advised_state(warning: str) -> tuple[str, str]:
+    (state,) = re.findall(r"--at (\S+@\d+)", warning)
+    return "--at", state
+
+
+def test_restore_warns_if_the_archive_ends_after_a_mass_deletion_and_names_the_state_before(day: Day) -> None:
+    day.set_up()
+    for number in range(20):
+        day.client.kv.put(b"/job/%d" % number, b"value")
+        day.client.kv.delete_range(b"/job/%d" % number)
+    day.tick(count=2)
+    assert "warning" not in day.hosts.type("restore", "--to", "ordinary.db").err
+    for number in range(10):
+        day.client.kv.delete_range(b"/lasting/%d" % number)
+    day.hosts.wait(minutes=2)
+    day.hosts.timer()
+    said = day.hosts.type("restore", "--to", "after.db")
+    assert said.status == 0
+    assert day.json("restore", "--to", "before.db", *advised_state(said.err))["revision"] == day.revisions[-1]
+
+
+@pytest.mark.parametrize("is_deletion_archived", [True, False])
+def test_restore_keys_names_the_state_with_the_last_values(day: Day, *, is_deletion_archived: bool) -> None:
+    day.set_up()
+    command = ("restore-keys", "near", "--prefix", "/lasting/", "--endpoints", day.etcd.endpoint)
+    day.client.kv.put(b"/lasting/5", b"changed")
+    day.client.kv.put(b"/lasting/new", b"created")
+    day.tick()
+    assert "warning" not in day.hosts.type(*command, "--dry-run").err
+    items = day.client.kv.range(b"/lasting/", range_end=b"/lasting0").items
+    for item in items:
+        day.client.kv.delete_range(item.key)
+    if is_deletion_archived:
+        day.tick()
+    warning = day.hosts.type(*command, "--dry-run").err
+    assert "2 deleted keys were written after this backup" in warning
+    day.hosts.must(*command, *advised_state(warning), "--yes")
+    assert all(day.client.kv.range(item.key).items[0].value == item.value for item in items)
+
+
+def test_false_as_the_period_gets_advice_that_works(day: Day) -> None:
+    day.set_up(("cp1",), "--no-archive")
+    day.hosts.configure("keep_changes = false")
+    said = day.hosts.type("config", "check")
+    assert said.status == 2 and "remove this line" in said.out + said.err
 
 
 def test_changes_stay_for_seven_days_without_a_gap_and_then_expire(day: Day) -> None:

@@ -92,7 +92,10 @@ def site(value: object) -> str:
 @accepts(_DURATION)
 def period(value: object) -> Period:
     """A length of time."""
-    if isinstance(value, int) and not isinstance(value, bool):
+    if isinstance(value, bool):
+        hint = 'write a time in quotes, such as "7d"' if value else "remove this line"
+        raise Wrong(f"{str(value).lower()} is not a length of time", _PERIOD, hint)
+    if isinstance(value, int):
         if value < 1:
             raise Wrong(f"{value} is not a length of time", _PERIOD, 'write a time, such as "30d"')
         hint = f'write "{value}d" if days are meant, or "{value}m" if minutes are meant'

@@ -16,9 +16,11 @@ from backstay.cli.options.sources import source_options
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
 from backstay.errors.suggest import advice
+from backstay.resolve.archived_deletions import warn_of_newer_values
 from backstay.resolve.sources import Sources
 from backstay.resolve.store_keys import decrypted
 from backstay.sources import Selection, key_bytes, key_text
+from backstay.sources.live import LiveSource
 from backstay.text.plural import counted
 from backstay.text.values import Revision, size_text
 
@@ -91,6 +93,8 @@ def command(
     selections = [_exactly(key_bytes(key)) for key in keys] + [Selection(key_bytes(text)) for text in prefix]
     with sources.open(source, call.reporting) as stored, sources.connect(call.reporting) as client:
         opened = decrypted(stored, encryption_config)
+        if not revision:
+            warn_of_newer_values(sources, source, selections, LiveSource(client), call.reporting)
         with call.reporting.waiting("comparing with the running etcd"):
             steps = plan_keys(opened, selections, at, client, replaced)
         where = f"{source}, revision {at or opened.revision}  ->  {', '.join(map(str, client.options.endpoints))}"

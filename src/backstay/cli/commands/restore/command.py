@@ -239,6 +239,10 @@ def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluste
         state, problem = choose_newest(repository, points)
         if state.window is None:
             warn_if_extra(repository, state.point, call.reporting)
+        else:
+            from backstay.resolve.archived_deletions import warn_of_mass_deletion
+
+            warn_of_mass_deletion(repository, state, call.access, call.reporting)
         return _Choice(state, points[-1], catalogue.last_of(state.point.lineage), problem)
     say_zone(at, call.reporting)
     state = choose(repository, points, at)
