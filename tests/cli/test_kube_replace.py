@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from pathlib import Path
 from unittest import mock
 
@@ -100,6 +101,39 @@ def test_a_terminal_does_not_offer_an_object_whose_controller_may_clean_up(
     with mock.patch("sys.stdin.isatty", return_value=True), mock.patch("click.confirm"):
         assert restore(server, source, "-n", "shop") == 3
     assert not server.writes and "first stop the controller of example.com/wipe" in capsys.readouterr().err
+
+
+def test_the_plan_names_the_ephemeral_volumes_that_go_with_a_pod(
+    source: Path, server: SmallApiServer, etcd: EtcdProcess, capsys: Capture
+) -> None:
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}, {"name": "cache", "ephemeral": {}}]
+    put_all(etcd, made("Pod", "db", spec={"nodeName": "w1", "volumes": volumes}))
+    restore(server, source, *REPLACE, "--dry-run")
+    assert "shop/db-cache: this ephemeral claim is deleted with its Pod" in capsys.readouterr().out
+
+
+def test_a_repeated_command_has_the_way_back_for_what_the_first_run_has_overwritten(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: Capture
+) -> None:
+    put_all(etcd, SHOP, made("ConfigMap", "app", data={"a": "new"}, metadata={"uid": "new"}))
+    source = backup(tmp_path, ROOT, SHOP, made("ConfigMap", "app", data={"a": "old"}))
+    for _ in range(2):
+        assert restore(server, source, "--overwrite", "cm/app", "-y", "-o", "json") == 0
+        report = json.loads(capsys.readouterr().out)
+    (way_back,) = report["earlierUndo"]
+    file, *words = shlex.split(way_back.partition("kube restore ")[2])
+    assert restore(server, Path(file), *words, "-y") == 0
+    assert server.find("cm", "app", "shop")["data"] == {"a": "new"}
+
+
+def test_the_rest_of_a_namespace_that_was_already_being_deleted_is_not_offered(
+    server: SmallApiServer, tmp_path: Path, capsys: Capture
+) -> None:
+    ending = made("Namespace", "ending", metadata={"deletionTimestamp": "2024-01-01T00:00:00Z"})
+    rest = made("ConfigMap", "rest", namespace="ending")
+    source = backup(tmp_path, ROOT, SHOP, ending, rest, made("Namespace", "lost"))
+    assert restore(server, source, "-n", "shop", "-y", "-o", "json") == 0
+    assert [obj["name"] for obj in json.loads(capsys.readouterr().out)["stillMissing"]["objects"]] == ["lost"]
 
 
 def test_a_named_node_gets_its_labels_and_keeps_those_of_its_kubelet(

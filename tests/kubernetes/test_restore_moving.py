@@ -251,6 +251,72 @@ def test_only_a_person_at_a_terminal_allows_a_removal_and_is_asked_once(app: App
     assert (app.paste(result.way_back).status, app.volumes()) == (0, new), app.transcript.read_text()
 
 
+def on_terminal(app: Application, *words: str) -> Screen:
+    with mock.patch("sys.stdin.isatty", return_value=True), mock.patch("click.confirm"):
+        return app.restore(*words)
+
+
+def test_one_answer_brings_back_the_old_volumes_with_their_password(app: Application) -> None:
+    app.install()
+    old = contents(app), app.volumes()
+    cause(app, "prune", is_late=True)
+    new = contents(app), app.volumes()
+    result = on_terminal(app)
+    assert (result.status, contents(app), app.volumes()) == (0, *old), result.text
+    app.wait_until_running()
+    back = app.paste(result.way_back)
+    assert (back.status, contents(app), app.volumes()) == (0, *new), back.text
+
+
+def test_a_statefulset_with_larger_claims_is_replaced_before_it_creates_them_again(app: Application) -> None:
+    app.install()
+    old = app.volumes()
+    app.manifests[STATEFULSET]["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"] = "2Gi"
+    cause(app, "statefulset", is_late=True)
+    app.cluster.controllers.desired = {}
+    new = app.volumes()
+    result = app.paste(app.restore("--yes").command())
+    assert (result.status, app.volumes()) == (0, old), result.text
+    app.wait_until_running()
+    back = app.paste(result.way_back)
+    assert (back.status, app.volumes()) == (0, new), back.text
+
+
+def test_the_plan_says_that_another_template_replaces_the_pods(app: Application) -> None:
+    app.install()
+    template = copy.deepcopy(app.manifests[STATEFULSET]["spec"]["template"])
+    template["spec"]["containers"][0]["image"] = "example.test/main:2"
+    recreate_statefulset(app, template=template)
+    said = app.restore("--replace", STATEFULSET, "--dry-run").text
+    assert "a rollout replaces its Pods" in said and "spec.podManagementPolicy" in said, said
+
+
+@pytest.mark.parametrize("owner", ["another cluster", "Helm"])
+def test_an_object_of_another_cluster_or_of_a_newer_helm_release_is_replaced_only_by_name(
+    app: Application, owner: str
+) -> None:
+    app.install()
+    place = {"namespace": app.namespace}
+    word = "configmaps/fixed"
+    marks = {"meta.helm.sh/release-name": "app", "meta.helm.sh/release-namespace": app.namespace}
+    metadata = {**place, "annotations": marks if owner == "Helm" else {}}
+    app.cluster.create(made("v1", "ConfigMap", "fixed", metadata, immutable=True, data={"is": "old"}))
+    app.back_up()
+    app.delete(word)
+    app.cluster.create(made("v1", "ConfigMap", "fixed", metadata, immutable=True, data={"is": "new"}))
+    words = ["configmaps", "--at", "latest"]
+    if owner == "Helm":
+        labels = {"owner": "helm", "name": "app", "version": "2", "status": "deployed"}
+        app.cluster.create(made("v1", "Secret", "sh.helm.release.v1.app.v2", {**place, "labels": labels}))
+    else:
+        words.append("--into-other-cluster")
+    first = on_terminal(app, *words)
+    assert (first.status, app.find(word)["data"]) == (3, {"is": "new"}), first.text
+    assert f"then add --replace {word}" in first.text and not first.command()
+    second = app.restore(*words, "--replace", word, "--yes")
+    assert (second.status, app.find(word)["data"]) == (0, {"is": "old"}), second.text
+
+
 def test_volumes_are_saved_while_the_pods_of_a_deleted_namespace_shut_down(app: Application) -> None:
     app.install("Delete")
     old, cluster = app.volumes(), app.cluster

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 
@@ -81,7 +81,7 @@ class RestoreJob:
         self.undo_command = ""
         """Puts back what `carry_out` has replaced or deleted."""
         self.earlier_undos: list[EarlierUndo] = []
-        self._replaceable: frozenset[Reference] = frozenset()
+        self._named_for_replacement: frozenset[Reference] = frozenset()
         self._has_written = False
 
     def plan(self) -> Plan | None:
@@ -161,7 +161,7 @@ class RestoreJob:
         named = chosen(request.words, objects, namespace, self._living.has if request.prune else None)
         single, whole_types = replaced(request.overwrite, objects, namespace)
         replaceable = {key: objects.layout.identify(key) for key in replaced(request.replace, objects, namespace)[0]}
-        self._replaceable = frozenset(map(Reference.to, filter(None, replaceable.values())))
+        self._named_for_replacement = self._references(single.union(replaceable))
         # An update is enough for most objects. A namespace or a definition stands for the finalizers in it.
         single |= {key for key, identity in replaceable.items() if identity and identity.kind not in CONTAINERS}
         refuse_excluded(self._excluded, objects, named.resources, named.keys | single)
@@ -173,7 +173,7 @@ class RestoreJob:
             labels=request.labels,
             missing_in=self._later,
             overwritten=single,
-            replaceable=self._replaceable,
+            replaceable=self._references(replaceable),
             excluded=self._excluded,
             patches=self._patches,
             copied_from=self.copy.original if self.copy else "",
@@ -182,6 +182,9 @@ class RestoreJob:
             with_volumes=request.with_volumes,
         )
         return wanted, single | whole_types
+
+    def _references(self, keys: Iterable[bytes]) -> frozenset[Reference]:
+        return frozenset(Reference.to(identity) for identity in map(self._objects.layout.identify, keys) if identity)
 
     def _new_restore(self, wanted: Wanted, overwritten: frozenset[bytes]) -> Restore:
         request = self._request
@@ -216,7 +219,7 @@ class RestoreJob:
         undo_file = directory / f"{self._caller.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
         remove_old_restore_files(directory)
         cluster = self._request.cluster_options()
-        self.earlier_undos = list(earlier_undos(plan, self._replaceable, self._living, directory, cluster))
+        self.earlier_undos = list(earlier_undos(plan, self._named_for_replacement, self._living, directory, cluster))
         with using_reserve():
             self._restore.prepare(plan, undo_file)
         if plan.replaced:

@@ -11,7 +11,7 @@ from backstay.kube.export.references import FIRST_NAMESPACE, Reference
 from backstay.kube.finalizers import is_same_and_whole
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.remedies import full_name_of
-from backstay.kube.restore.steps import ObstacleKind, Plan
+from backstay.kube.restore.steps import Action, ObstacleKind, Plan, Step
 from backstay.kube.restore.undo_file import saved_objects
 from backstay.kube.safe_access import group_of, text
 from backstay.kube.values import JsonObject
@@ -37,7 +37,7 @@ def undo_command(plan: Plan, file: Path, cluster_options: Command) -> Command:
 def earlier_undos(
     plan: Plan, named: Container[Reference], living: Living, directory: Path, cluster_options: Command
 ) -> Iterator[EarlierUndo]:
-    """The ways back for the objects that --replace has `named`, and that an earlier run has already removed."""
+    """The ways back for the objects that --replace or --overwrite has `named`, and that an earlier run has replaced."""
     present = {obstacle.reference for obstacle in plan.obstacles}
     steps = [step for step in plan.steps if step.reference in named and step.reference not in present]
     if not steps:
@@ -46,7 +46,7 @@ def earlier_undos(
         saved = {_reference(obj): obj for obj in objects}
         if _uid(saved.get(FIRST_NAMESPACE)) != _uid(living.referred(FIRST_NAMESPACE)):
             continue
-        found = [step for step in steps if _is_displaced(saved.get(step.reference), step.stored, step.living)]
+        found = [step for step in steps if _is_displaced(saved.get(step.reference), step)]
         steps = [step for step in steps if step not in found]
         if names := [full_name_of(step.identity) for step in found]:
             replaced = options("--replace", names)
@@ -55,11 +55,14 @@ def earlier_undos(
             yield EarlierUndo(command=command, volumes=sorted(volumes - {""}))
 
 
-def _is_displaced(saved: JsonObject | None, stored: JsonObject, present: JsonObject | None) -> bool:
-    """Whether `saved` has come after the object of the source, and is gone."""
+def _is_displaced(saved: JsonObject | None, step: Step) -> bool:
+    """Whether `saved` has come after the object of the source, and is gone or overwritten."""
+    stored = step.stored
     created = text(saved, "metadata", "creationTimestamp")
     is_newer = _uid(saved) not in ("", _uid(stored)) and created >= text(stored, "metadata", "creationTimestamp")
-    return is_newer and not is_same_and_whole(saved, present)
+    has_changed = text(saved, "metadata", "resourceVersion") != text(step.living, "metadata", "resourceVersion")
+    is_overwritten = has_changed and step.action in (Action.KEEP, Action.FINISH)
+    return is_newer and (is_overwritten or not is_same_and_whole(saved, step.living))
 
 
 def _reference(obj: JsonObject) -> Reference:

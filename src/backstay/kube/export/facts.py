@@ -7,6 +7,7 @@ from collections.abc import Callable
 from backstay.kube.export.exclusions import left_out
 from backstay.kube.export.object_context import ExportContext
 from backstay.kube.export.references import Reference
+from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import KubernetesObject
@@ -18,6 +19,12 @@ def look_up(objects: Objects, reference: Reference) -> KubernetesObject | None:
     if resource is None or resource.namespaced != bool(reference.namespace):
         return None
     return objects.get(resource, reference.name, reference.namespace)
+
+
+def namespaces_being_deleted(objects: Objects) -> set[str]:
+    """The namespaces that were Terminating when the source was saved."""
+    namespaces = objects.objects(Choice(objects.find("namespaces")))
+    return {obj.identity.name for obj in namespaces if is_terminating(obj.json)}
 
 
 def status_is_data(objects: Objects) -> frozenset[str]:

@@ -17,6 +17,7 @@ from backstay.kube.export.creators import Creator
 from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.references import CONTAINERS, Reference, storage_of
 from backstay.kube.finalizers import PendingDeletion, foreign_finalizers, is_terminating
+from backstay.kube.helm import release_of
 from backstay.kube.restore.additions import HOLD_DATA
 from backstay.kube.restore.live_objects import Living, identity_of
 from backstay.kube.restore.service_addresses import Addresses
@@ -28,20 +29,25 @@ from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
 _CLAIM = "PersistentVolumeClaim"
+_ROLLED_OUT = ("deployments.apps", "daemonsets.apps", "statefulsets.apps")
+_MOST_NAMED = 5
 
 
 class ObstacleSearch:
     """Searches the cluster as it is now."""
 
-    def __init__(self, api: ApiServer, served: Served, living: Living, excluded: Excluded) -> None:
+    def __init__(
+        self, api: ApiServer, served: Served, living: Living, excluded: Excluded, *, is_other_cluster: bool
+    ) -> None:
         self._api = api
         self._served = served
         self._living = living
         self._excluded = excluded
+        self._is_other_cluster = is_other_cluster
 
     def find(self, plan: Plan) -> list[Obstacle]:
         """The obstacles of `plan`. A step whose object must not be replaced gets the reason as its `remedy`."""
-        found = [obstacle for step in plan.steps if (obstacle := self._of_step(step))]
+        found = [obstacle for step in plan.steps if (obstacle := self._of_step(step, plan))]
         for step in plan.of(Action.CREATE):
             if step.identity.kind in CONTAINERS and is_terminating(step.living):
                 found += self._inside(step)
@@ -73,7 +79,7 @@ class ObstacleSearch:
             if name and loses_data(self._living.referred(Reference("", "PersistentVolume", "", name))):
                 yield name
 
-    def _of_step(self, step: Step) -> Obstacle | None:
+    def _of_step(self, step: Step, plan: Plan) -> Obstacle | None:
         differs = step.action in (Action.CONFLICT, Action.OVERWRITE) and bool(step.living)
         if step.identity.kind == _CLAIM and (differs or step.cause is Cause.IN_USE):
             return self._of_claim(step)
@@ -81,7 +87,7 @@ class ObstacleSearch:
             return self._obstacle(step, ObstacleKind.IN_USE, "it is deleted, and still in use")
         if step.action is Action.CREATE and is_terminating(step.living) and foreign_finalizers(step.living):
             return self._obstacle(step, ObstacleKind.FINALIZER, _held_by(step.living))
-        return self._of_fixed_field(step) if differs and step.needs_deletion else None
+        return self._of_fixed_field(step, plan) if differs and step.needs_deletion else None
 
     def _of_claim(self, step: Step) -> Obstacle | None:
         old, present = (text(claim, "spec", "volumeName") for claim in (step.body, step.living))
@@ -100,15 +106,25 @@ class ObstacleSearch:
             obstacle.pods = tuple({"apiVersion": "v1", **pod} for pod in pods if runs_on(pod, step.identity.name))
         return obstacle
 
-    def _of_fixed_field(self, step: Step) -> Obstacle | None:
-        why = f"no update can change {step.fixed_fields[0].path}"
+    def _of_fixed_field(self, step: Step, plan: Plan) -> Obstacle | None:
+        why = _why_fixed(step)
         if reason := self._why_irreplaceable(step):
             step.remedy = f"{why}, and the object is not replaced, because {reason}"
             return None
         obstacle = self._obstacle(step, ObstacleKind.FIXED_FIELD, why)
-        if step.stops_replicas:
-            obstacle.caution = "check that its newer replicas may be stopped"
+        obstacle.caution = ", and ".join(filter(None, (obstacle.caution, *self._cautions(step, plan))))
+        has_other_template = any(field.path.startswith("spec.template") for field in step.fields)
+        obstacle.starts_rollout = has_other_template and step.identity.group_resource in _ROLLED_OUT
         return obstacle
+
+    def _cautions(self, step: Step, plan: Plan) -> Iterator[str]:
+        """An object that is overwritten only after a person's decision is not deleted without one either."""
+        if step.stops_replicas:
+            yield "check that its newer replicas may be stopped"
+        if self._is_other_cluster:
+            yield "check that this cluster does not need its own version"
+        if plan.helm_advice and release_of(step.living):
+            yield "check that the old version fits the rest of its Helm release"
 
     def _why_irreplaceable(self, step: Step) -> str:
         if step.identity.kind in (*HOLD_DATA, "Node"):
@@ -181,6 +197,15 @@ def after_removal(obstacle: Obstacle) -> JsonObject | None:
         return None
     released = {**obstacle.living, "metadata": {**obstacle.living["metadata"], "finalizers": []}}
     return released if obstacle.identity.kind in CONTAINERS else with_policy_retain(released)
+
+
+def _why_fixed(step: Step) -> str:
+    """The server may refuse an update without saying which of its fields is immutable."""
+    paths = [field.path for field in step.fixed_fields]
+    if len(paths) == 1:
+        return f"no update can change {paths[0]}"
+    more = f" and {len(paths) - _MOST_NAMED} more" if len(paths) > _MOST_NAMED else ""
+    return f"no update can change all of {', '.join(paths[:_MOST_NAMED])}{more}"
 
 
 def _held_by(obj: JsonObject | None) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, creator_of
@@ -40,6 +40,12 @@ def is_missed(obj: KubernetesObject, context: ExportContext) -> bool:
     why = left_out(obj.identity, obj.json, context)
     creator = creator_of(obj.identity, obj.json or {}, why, context)
     return creator is Creator.NOBODY and why not in (Left.DATA, Left.UNKNOWN, Left.REMOVED)
+
+
+def without_leftovers(missing: Sequence[KubernetesObject], ending_namespaces: Set[str]) -> list[KubernetesObject]:
+    """Leave out the objects of namespaces that were already being deleted. They can only come back with their namespace."""
+    lost_earlier = ending_namespaces - {obj.identity.name for obj in missing if obj.identity.kind == "Namespace"}
+    return [obj for obj in missing if obj.identity.namespace not in lost_earlier]
 
 
 def naming(objects: Sequence[KubernetesObject]) -> list[str]:

@@ -16,7 +16,7 @@ from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of, why_not_needed
 from backstay.kube.export.drift import is_authored, written_fields
-from backstay.kube.export.facts import look_up, restores_pod, selects_pods, status_is_data
+from backstay.kube.export.facts import look_up, namespaces_being_deleted, restores_pod, selects_pods, status_is_data
 from backstay.kube.export.references import (
     Reference,
     api_service_of,
@@ -128,10 +128,7 @@ class Planner:
         self._stored: dict[Reference, KubernetesObject | None] = {}
         self._dropped: dict[Reference, bool] = {}
         self._addresses: Addresses | None = None
-        self._ending = {
-            obj.identity.name for obj in objects.objects(Choice(objects.find("namespaces"))) if is_terminating(obj.json)
-        }
-        """The namespaces that were being deleted when the source was saved."""
+        self._ending = namespaces_being_deleted(objects)
 
     def plan(self) -> Plan:
         """The steps for the chosen objects, for the objects that were deleted with them, and for what they all need.

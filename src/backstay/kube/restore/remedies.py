@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from backstay.errors.suggest import Command, advice, arguments, fragment, options
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
@@ -31,13 +33,11 @@ class Remedies:
         command = fragment("{} --overwrite {}", self._naming(identity), name_of(identity))
         return advice("restore it as in the backup with `{}`", command)
 
-    def replacing(self, plan: Plan, *, with_overwrites: bool) -> str:
+    def replacing(self, plan: Plan, overwrites: Sequence[Step]) -> str:
         """The same command, with the permission to replace what is in the way of `plan`; empty if nothing is."""
         offered = [obstacle for obstacle in plan.obstacles if obstacle.is_offered]
         replaced = dict.fromkeys(self.argument(obstacle.container or obstacle.identity) for obstacle in offered)
-        in_the_way = {obstacle.reference for obstacle in plan.obstacles}
-        others = [step for step in plan.steps if with_overwrites and step.reference not in in_the_way]
-        overwritten = [self.argument(step.identity) for step in others if is_mere_replacement(step)]
+        overwritten = [self.argument(step.identity) for step in overwrites]
         if not replaced and not overwritten:
             return ""
         return fragment(

@@ -12,6 +12,7 @@ from backstay.durable import LocalDisk
 from backstay.errors.suggest import Command, arguments, fragment
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.export.creators import Creator
+from backstay.kube.export.facts import namespaces_being_deleted
 from backstay.kube.export.references import FIRST_NAMESPACE, Reference
 from backstay.kube.history.accidents import EarlierChanges
 from backstay.kube.history.whole_state import LostObjects
@@ -28,11 +29,11 @@ from backstay.kube.restore.helm_releases import keep_releases_whole
 from backstay.kube.restore.live_objects import Forecast, Living
 from backstay.kube.restore.object_writer import Writer
 from backstay.kube.restore.obstacles import ObstacleSearch, after_removal
-from backstay.kube.restore.other_losses import absent_objects, is_missed, naming
+from backstay.kube.restore.other_losses import absent_objects, is_missed, naming, without_leftovers
 from backstay.kube.restore.patch_review import PatchReview
 from backstay.kube.restore.pending_deletions import end_deletions, retain_volumes
 from backstay.kube.restore.planner import Planner
-from backstay.kube.restore.remedies import Remedies
+from backstay.kube.restore.remedies import Remedies, is_mere_replacement
 from backstay.kube.restore.result_check import ResultCheck
 from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.steps import Action, Cause, Obstacle, OtherLosses, Plan, Step
@@ -77,6 +78,7 @@ class Restore:
         self._earlier = earlier
         self._helm_options = helm_options
         self._objects = objects
+        self._overwrite = set(overwrite)
         self._prunes = prunes
         self._api = api
         self._wanted = wanted
@@ -90,7 +92,7 @@ class Restore:
             self._served,
             wanted,
             self._remedies,
-            overwrite=overwrite,
+            overwrite=self._overwrite,
             is_other_cluster=is_other_cluster or bool(wanted.copied_from),
         )
         self._may_work_later = False
@@ -113,7 +115,9 @@ class Restore:
 
         Raises `OTHER_CLUSTER`, `PATCH_INVALID`, and `API_FORBIDDEN` if the user may not read the objects.
         """
-        search = ObstacleSearch(self._api, self._served, self._living, self._wanted.excluded)
+        search = ObstacleSearch(
+            self._api, self._served, self._living, self._wanted.excluded, is_other_cluster=self._is_other_cluster
+        )
         forecast = Forecast(namespaces=self._ending_namespaces())
         plan = self._plan_for(forecast)
         if at_risk := search.volumes_at_risk(plan, self._planner.volumes):
@@ -122,7 +126,9 @@ class Restore:
         plan.obstacles = search.find(plan)
         for obstacle in plan.obstacles:
             names = {obstacle.reference, Reference.to(obstacle.container or obstacle.identity)}
-            obstacle.is_allowed = bool(names & self._wanted.replaceable) or (asks and obstacle.is_offered)
+            obstacle.is_allowed = bool(names & self._wanted.replaceable)
+        if asks:
+            self._allow_offered(plan)
         if plan.removed:
             plan = self._plan_after_removal(plan.removed, forecast, search)
         needed = {
@@ -133,6 +139,15 @@ class Restore:
         plan.retained = sorted(existing.union(search.volumes_behind(plan.removed)))
         plan.next_command = self._next_command(plan)
         return plan
+
+    def _allow_offered(self, plan: Plan) -> None:
+        """A question about obstacles covers all of the printed command. Otherwise old data would start with a new password."""
+        offered = [obstacle for obstacle in plan.obstacles if obstacle.is_offered]
+        for obstacle in offered:
+            obstacle.is_allowed = True
+        if offered:
+            stored = (self._planner.stored(step.reference) for step in self._offered_overwrites(plan))
+            self._overwrite.update(obj.key for obj in stored if obj is not None)
 
     def _ending_namespaces(self) -> list[str]:
         wanted = self._wanted.namespace
@@ -159,9 +174,14 @@ class Restore:
         return plan
 
     def _next_command(self, plan: Plan) -> str:
+        return self._remedies.replacing(plan, self._offered_overwrites(plan))
+
+    def _offered_overwrites(self, plan: Plan) -> list[Step]:
         """Another cluster has its own objects, a Helm release goes back as a whole, and an overwrite would apply patches."""
-        needs_decision = self._is_other_cluster or plan.helm_advice or self._wanted.patches or self._wanted.copied_from
-        return self._remedies.replacing(plan, with_overwrites=not needs_decision)
+        if self._is_other_cluster or plan.helm_advice or self._wanted.patches or self._wanted.copied_from:
+            return []
+        in_the_way = {obstacle.reference for obstacle in plan.obstacles}
+        return [step for step in plan.steps if step.reference not in in_the_way and is_mere_replacement(step)]
 
     def _plan_for(self, forecast: Forecast) -> Plan:
         self._planner = self._new_planner()
@@ -279,7 +299,7 @@ class Restore:
         except errors.BackstayError as problem:  # the report of the restore matters more
             plan.why_unsearched = str(problem)
             return
-        if missing:
+        if missing := without_leftovers(missing, namespaces_being_deleted(self._objects)):
             command = fragment("{} {}", command, arguments(naming(missing)))
             plan.other_losses = OtherLosses(objects=missing, command=command, is_same_accident=accident is not None)
 

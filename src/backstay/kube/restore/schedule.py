@@ -25,7 +25,7 @@ from backstay.kube.export.references import (
 )
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.order import ADMISSION, CUSTOM, rank
-from backstay.kube.restore.steps import Action, Step
+from backstay.kube.restore.steps import Action, ObstacleKind, Step
 from backstay.kube.safe_access import text
 
 _Priority = tuple[int, ...]
@@ -65,7 +65,7 @@ class Schedule:
         accounts = (parent for parent in parents if parent.kind == "ServiceAccount")
         for reference in dict.fromkeys((*required, *others, *accounts)):
             if (needed := self._steps.get(reference)) is not None:
-                self._order(needed, Task(step), blocks=reference in required or _depends_on(step, reference))
+                self._order(needed, Task(step), blocks=reference in required or _depends_on(step, needed))
 
     def _precede_owners(self, step: Step) -> None:
         for owner in self._owners(step):
@@ -140,9 +140,16 @@ def requirements(step: Step) -> Iterator[Reference]:
     yield from storage_of(identity, step.body)
 
 
-def _depends_on(step: Step, used: Reference) -> bool:
-    """Whether `used` must exist first: a StatefulSet would create an empty claim, and a Pod is refused without its account."""
-    return (step.identity.kind, used.kind) in (("StatefulSet", _CLAIM), ("Pod", "ServiceAccount"))
+def _depends_on(step: Step, used: Step) -> bool:
+    """Whether `used` must exist first: a StatefulSet would create an empty claim, and a Pod is refused without its account.
+
+    A StatefulSet is replaced before its new claims are gone. The present one would create them again, from a template that the
+    old volumes may not fit.
+    """
+    obstacles = [each.obstacle.kind for each in (step, used) if each.obstacle is not None]
+    if obstacles == [ObstacleKind.FIXED_FIELD, ObstacleKind.NEW_CLAIM]:
+        return False
+    return (step.identity.kind, used.identity.kind) in (("StatefulSet", _CLAIM), ("Pod", "ServiceAccount"))
 
 
 def _is_token(step: Step) -> bool:

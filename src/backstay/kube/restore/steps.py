@@ -104,6 +104,8 @@ class Obstacle:
     pods: tuple[JsonObject, ...] = ()
     """The Pods that run on a new claim."""
     displaced_volume: str = ""
+    starts_rollout: bool = False
+    """Whether it is a workload whose Pods have another template in the source."""
     caution: str = ""
     """What a person must check first. Such an object is replaced only if the user types its name."""
     is_allowed: bool = False

@@ -23,7 +23,7 @@ from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.other_losses import summary
 from backstay.kube.restore.steps import Action, Addition, Cause, Obstacle, ObstacleKind, Outcome, Plan, Step
 from backstay.kube.restore.volumes import Data, Fate
-from backstay.kube.safe_access import text
+from backstay.kube.safe_access import mappings, text
 from backstay.text.plural import counted, plural
 
 _MOST_NAMED, _MOST_LISTED = 10, 50
@@ -417,6 +417,8 @@ def _removal_text(obstacle: Obstacle) -> str:
             return "remove the finalizer, so that this cleanup is skipped"
         case ObstacleKind.IN_USE:
             return "keep its data with the policy Retain, remove its finalizers, and create it again; no Pod is stopped"
+        case ObstacleKind.FIXED_FIELD if obstacle.starts_rollout:
+            return "delete it, and create it again; a rollout replaces its Pods, except those that the old selector does not match"
         case ObstacleKind.FIXED_FIELD:
             cost = _COST_OF_REPLACEMENT.get(obstacle.identity.group_resource, "what it owns stays")
             return f"delete it, and create it again; {cost}"
@@ -430,11 +432,20 @@ def _other_volumes(plan: Plan) -> Iterator[str]:
         if obstacle.displaced_volume:
             claim = printable(f"{obstacle.identity.namespace}/{obstacle.identity.name}")
             yield f"  {claim}: {displacement_text(obstacle.displaced_volume)}"
+    for claim in sorted({claim for obstacle in plan.removed for claim in _ephemeral_claims(obstacle)}):
+        yield f"  {printable(claim)}: this ephemeral claim is deleted with its Pod, and its data is not saved"
     for step in plan.steps:
         if step.prospect is not None:
             old = f"with --replace, it {step.prospect}" if step.prospect.data is Data.OLD else step.prospect.words
             yield printable(f"  {step.identity.namespace}/{step.identity.name}: does not have its old data; {old}")
             yield from [printable(f"  {step.remedy}")] if step.remedy else []
+
+
+def _ephemeral_claims(obstacle: Obstacle) -> Iterator[str]:
+    for pod in obstacle.pods:
+        for volume in mappings(pod, "spec", "volumes"):
+            if "ephemeral" in volume:
+                yield f"{obstacle.identity.namespace}/{text(pod, 'metadata', 'name')}-{text(volume, 'name')}"
 
 
 def _deferred_lines(steps: Sequence[Step]) -> Iterator[str]:
