@@ -381,7 +381,8 @@ def excluded_by(
                 where="--exclude",
                 next_step="write a type or an object as for kubectl: secrets, configmap/app, namespace/test",
             )
-        for resource in (objects.find(kind),) if name else chosen((kind,), objects, None).resources:
+        resources = (objects.find(kind),) if name else chosen((kind,), objects, None).resources
+        for resource in resources:
             if name and not any(objects.heads(Choice(resource, None, name))) and not is_in_cluster(resource, name):
                 raise not_found(resource, name, None, objects)
             names.add((resource.group_resource, name))

@@ -45,7 +45,8 @@ class KubeSettings:
         wanted = self.sources.at if at is None else at
         revision = self.revision if at is None else 0
         if wanted.isdigit() and not has_several_backups(source, self.sources.access):
-            wanted, revision = "", int(wanted)
+            revision = int(wanted)
+            wanted = ""
         settings = self.settings(revision)
         try:
             with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
@@ -121,7 +122,8 @@ class KubeSettings:
 
     def _files(self) -> tuple[list[Path], list[Path]]:
         """The files of --encryption-config: key files of a store, and EncryptionConfigurations."""
-        keys, configurations = list[Path](), list[Path]()
+        keys = list[Path]()
+        configurations = list[Path]()
         for file in self.encryption_config:
             (configurations if is_configuration(read_text(file)) else keys).append(file)
         return keys, configurations

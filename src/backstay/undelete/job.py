@@ -156,7 +156,8 @@ class RestoreJob:
 
     def _selection(self) -> tuple[Wanted, frozenset[bytes]]:
         """What the words of the request mean in the chosen state, and the keys of all objects that may be overwritten."""
-        request, objects = self._request, self._objects
+        request = self._request
+        objects = self._objects
         namespace = request.to_namespace or request.namespace
         named = chosen(request.words, objects, namespace, self._living.has if request.prune else None)
         single, whole_types = replaced(request.overwrite, objects, namespace)

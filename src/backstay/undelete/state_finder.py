@@ -68,7 +68,9 @@ class StateFinder:
         self._copy_options = copy_options
         self._why_unsaved = ""
         """Why a restore could not store etcd's history."""
-        self._caller, self._source, self._cluster_options = caller, source, cluster_options
+        self._caller = caller
+        self._source = source
+        self._cluster_options = cluster_options
         self.kube = replace(kube, sources=sources_of_cluster(kube.sources, source))
         repository = find_repository(source, kube.sources.access)
         self._is_folder = repository is None and source != LIVE and is_folder(source)
@@ -226,7 +228,9 @@ class StateFinder:
         )
 
     def _use(self, state: WholeState) -> ChosenState:
-        reporting, now, backup = self._caller.reporter, self._caller.clock.now(), state.file or self._source
+        reporting = self._caller.reporter
+        now = self._caller.clock.now()
+        backup = state.file or self._source
         source, sources = backup, replace(self.kube.sources, at=state.at)
         if self._is_folder:
             source, sources = state.recent_source or backup, replace(sources, cluster="")

@@ -28,7 +28,8 @@ from backstay.runtime.workers import unexpected
 
 RETRY_SECONDS = 5.0
 CHECK_SECONDS = 8.0
-_FINISH_SECONDS, _POLL_SECONDS = 10.0, 0.01
+_FINISH_SECONDS = 10.0
+_POLL_SECONDS = 0.01
 _LISTED_AT_ONCE = 2000
 """A check of this many batches takes two requests to S3. With more batches, checks become rarer, so their cost stays the same."""
 _LONGEST_CHECK_PAUSE = 6

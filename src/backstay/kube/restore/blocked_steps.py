@@ -76,7 +76,8 @@ def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
     reasons |= {Reference.to(one.container): f"it waits for {one.reference}" for one in held if one.container}
     for step in plan.attempted:
         if step.reference in reasons:
-            step.problem, step.cause = f"{STILL_THERE}; {reasons[step.reference]}", Cause.DELETION
+            step.problem = f"{STILL_THERE}; {reasons[step.reference]}"
+            step.cause = Cause.DELETION
         elif pod_of(step.identity, step.stored) and not step.lacks_only_links:
             step.problem = f"it waits for {held[0].reference}, because it may run the controller of that finalizer"
             step.cause = Cause.OTHER_STEP

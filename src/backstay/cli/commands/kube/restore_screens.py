@@ -69,7 +69,8 @@ class Screens:
         )
 
     def _heading(self) -> str:
-        job, access = self._job, self._job.api.access
+        job = self._job
+        access = self._job.api.access
         return printable(f"{job.choice.source}, revision {job.stored.revision}  ->  {access.server} ({access.context})")
 
     def _plain(self, plan: Plan, *, is_verified: bool) -> dict[str, Plain]:
