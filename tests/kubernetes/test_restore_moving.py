@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import itertools
+import re
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -144,7 +145,8 @@ def test_two_printed_commands_give_an_application_its_objects_and_volumes(app: A
         screens.append(app.paste(command))
 
     said = app.transcript.read_text()
-    assert len(set(screens)) == len(screens), said
+    without_times = {re.sub(r"\d+", "", screen.text) for screen in screens}
+    assert len(without_times) == len(screens), said
     assert contents(app) == before, said
     app.cluster.controllers.operator_runs = True
     app.wait_until_running()
