@@ -50,14 +50,20 @@ class BusyDay:
             spool = Spool(archive_directory(state.directory, cluster), repository, is_pruned=True)
             with Sender(repository, spool) as sender:
                 cutter = Cutter(
-                    repository, state, spool, sender, clock=SystemClock(), entropy=os.urandom, spill=state.directory
+                    repository,
+                    state,
+                    spool,
+                    sender,
+                    clock=SystemClock(),
+                    entropy=os.urandom,
+                    spill=state.directory,
+                    is_of_timer=True,
                 )
                 tail = cutter.last()
                 assert tail is not None
                 for _ in range(count):
                     records = list(self._records(tail.end.revision))
-                    even_second = int(time.time()) // 2 * 2  # a timer notes no two seconds in a row
-                    tail.add(records, [(even_second, records[-1].main)], lambda _: {})
+                    tail.add(records, [(int(time.time()), records[-1].main)], lambda _: {})
                     cutter.cut(tail)
                     sender.finish()
                     cutter.prune(tail)

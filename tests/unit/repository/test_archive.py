@@ -86,7 +86,7 @@ def test_a_time_that_the_archive_of_a_service_does_not_cover_comes_with_a_next_s
     cluster = small_history()
     writing = BatchWriter(repo, repo.back_up(cluster))
     cluster.put(b"a", b"1")
-    writing.cut(cluster, seconds=[(SECOND + 59, cluster.revision), (SECOND + 60, cluster.revision)])
+    writing.cut(cluster, seconds=[(SECOND + 60, cluster.revision)])
     with pytest.raises(BackstayError) as raised:
         choose(
             repo.repository(), repo.catalogue().points, f"{BEGIN + timedelta(seconds=wanted):%FT%T}",

@@ -22,7 +22,7 @@ from backstay.crypto.object_encryption import SALT_SIZE
 from backstay.formats import mvcc
 from backstay.repository import object_names
 from backstay.repository.archive.batches import Sealing, write_batch
-from backstay.repository.archive.notes import Notes, Pair
+from backstay.repository.archive.notes import Notes, Pair, as_samples
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
@@ -82,7 +82,9 @@ class Cutter:
         entropy: Entropy,
         spill: Path,
         cut_bytes: int = Intervals().batch_bytes,
+        is_of_timer: bool = False,
     ) -> None:
+        self._is_of_timer = is_of_timer
         self._repository, self._state, self._spool, self._sender = repository, state, spool, sender
         self._clock, self._entropy, self._spill, self._cut_bytes = clock, entropy, spill, cut_bytes
         self._trust = repository.trust.number
@@ -223,9 +225,10 @@ class Cutter:
         return new
 
     def _cut(self, tail: Tail) -> None:
+        seconds = as_samples(tail.seconds) if self._is_of_timer else tuple(tail.seconds)
         notes = Notes(
             tail.root.lineage, tail.cut, tail.end.revision, tail.before, tail.root.sequence, len(tail.records),
-            tuple(tail.seconds), dict(tail.leases),
+            seconds, dict(tail.leases),
         )  # fmt: skip
         tail.before = self._write(sorted(tail.records), notes, tail.batches + 1)
         tail.cut, tail.batches = tail.end.revision, tail.batches + 1

@@ -109,7 +109,7 @@ def catch_up(
             entropy=entropy,
             spill=spill,
             intervals=_ONE_BATCH,
-            is_pruned=True,
+            is_of_timer=True,
         ) as follower,
     ):
         follower.pass_on = pass_on
@@ -241,7 +241,7 @@ def opened_follower(
     spill: Path,
     intervals: Intervals | None = None,
     most_bytes: int = MOST_BYTES,
-    is_pruned: bool = False,
+    is_of_timer: bool = False,
 ) -> Iterator[Follower]:
     """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`. The spool holds at most `most_bytes`.
 
@@ -254,7 +254,7 @@ def opened_follower(
         directory.mkdir(mode=0o700, exist_ok=True)
     descriptor = lock_file(directory / "lock")
     try:
-        spool = Spool(directory, repository, is_pruned=is_pruned)
+        spool = Spool(directory, repository, is_pruned=is_of_timer)
         intervals = intervals or Intervals()
         with (
             nullcontext(options) if isinstance(options, Members) else Members(options, clock, intervals) as members,
@@ -269,6 +269,7 @@ def opened_follower(
                 entropy=entropy,
                 spill=spill,
                 cut_bytes=intervals.batch_bytes,
+                is_of_timer=is_of_timer,
             )
             yield Follower(
                 members, spool, sender, cutter, make_backup, clock=clock, intervals=intervals, most_bytes=most_bytes

@@ -5,7 +5,7 @@
     content                         SHA-256 over the contents of the frames with records
     root                            the sequence of the backup that the records follow
     records                         how many records the revisions above `from` up to `to` have
-    seconds                         [[second since 1970, newest revision that etcd had then], ...]
+    seconds                         [[second since 1970, newest revision that etcd had then], ...]; a timer lists each twice
     leases                          [[id, TTL in seconds], ...] of new leases
     complete                        whether a backup has all these records in its own runs
 
@@ -45,10 +45,20 @@ class Notes:
     content: str = ""
     writer: str = ""
 
+    @property
+    def is_sampled(self) -> bool:
+        """Whether `as_samples` has marked its seconds."""
+        return bool(self.seconds) and self.seconds == as_samples(self.seconds)
+
     def batch_name(self, number: int, sha256: str) -> str:
         """The name of the batch with these notes. `number` is its position in the chain after its backup, from 1."""
         second = self.seconds[-1][0] if self.seconds else 0
         return object_names.batch(object_names.BatchName(self.lineage, self.root, number, second), sha256)
+
+
+def as_samples(seconds: Sequence[Pair]) -> tuple[Pair, ...]:
+    """Mark `seconds` as those of a timer, by listing each twice. Earlier releases accept that, but would refuse a new field."""
+    return tuple(pair for pair in dict.fromkeys(seconds) for _ in range(2))
 
 
 def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:

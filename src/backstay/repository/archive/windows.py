@@ -48,9 +48,8 @@ class Window:
 
     @cached_property
     def is_sampled(self) -> bool:
-        """Whether the runs of a timer have written it. Then most noted seconds are not followed by the next one."""
-        followed = sum(second + 1 in self.seconds for second in self.seconds)
-        return bool(self.batches) and 2 * followed < len(self.seconds)
+        """Whether only the runs of a timer have written it. Then a time without a noted second is no gap."""
+        return bool(self.seconds) and all(notes.is_sampled for notes in self.notes if notes.seconds)
 
     @cached_property
     def last_noted(self) -> Pair | None:
