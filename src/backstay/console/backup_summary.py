@@ -21,7 +21,7 @@ from backstay.backups.agent.status_findings import (
     VERIFICATION_FAILED,
 )
 from backstay.backups.agent.status_summary import retirement_text, summary
-from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE
+from backstay.backups.assessment.findings import BACKUP_DIVERGED, BACKUP_INCOMPLETE, BACKUP_UNREADABLE
 from backstay.console.backup_list import Backup
 from backstay.console.text_format import moment, span
 from backstay.repository.notes.verification_results import rank
@@ -40,6 +40,7 @@ _FLAWS = {
     BACKUP_UNREADABLE.code: "cannot decrypt its own values",
     SNAPSHOT_STALE.code: "may lack the newest writes",
     BACKUP_INCOMPLETE.code: "lacks a file",
+    BACKUP_DIVERGED.code: "came from a member with different data",
 }
 LARGE_LOSS = 0.05
 """If at least this share of the keys was deleted between two backups, the console links to the comparison.

@@ -356,7 +356,9 @@ class AgentRun(BaseRun):
         progress = self._reporter.watch()
         is_named = self._options.connection.names_etcd
         remember_start(options, self._access.environment, configuration_in_use(self._access))
-        with read_cluster(options, tools.spill, clock=tools.clock, progress=progress, is_named=is_named) as source:
+        with read_cluster(
+            options, tools.spill, state=self._state, clock=tools.clock, progress=progress, is_named=is_named
+        ) as source:
             if self._options.is_test and not self._will_drill():
                 self._test_restore(source)
             yield source

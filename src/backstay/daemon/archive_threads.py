@@ -73,7 +73,7 @@ class Archives(Closing):
             if isinstance(copy, RepositoryCopy) and (cluster, copy.name) not in self._threads:
                 reports = _Reports(cluster, copy.name, state, self._reporter, self._clock)
                 self._reports.setdefault(cluster, []).append(reports)
-                work = partial(with_known_values(self._work), copy, options, reports)
+                work = partial(with_known_values(self._work), copy, options, state, reports)
                 thread = threading.Thread(target=work, name=f"archive-{copy.name}", daemon=True)
                 self._threads[cluster, copy.name] = thread
                 thread.start()
@@ -105,7 +105,9 @@ class Archives(Closing):
                     told[cluster] = (trouble.codes, now)
                     self._tell[cluster](trouble)
 
-    def _work(self, copy: RepositoryCopy, options: Callable[[], ConnectionOptions], reports: _Reports) -> None:
+    def _work(
+        self, copy: RepositoryCopy, options: Callable[[], ConnectionOptions], state: Path, reports: _Reports
+    ) -> None:
         while not self._is_over.is_set():
             try:
                 intervals = Intervals().faster(self._scale)
@@ -116,6 +118,7 @@ class Archives(Closing):
                     options=options(),
                     scratch=copy.tools.spill,
                     intervals=intervals,
+                    state_directory=state,
                 )
                 keep_archive(
                     job,

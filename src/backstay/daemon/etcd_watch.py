@@ -66,7 +66,7 @@ class EtcdWatch:
 
     def _look(self, told: tuple[Problem, ...], is_outage_told: bool) -> Trouble | None:
         # Most runs have nothing to do, and doctor is slow to import.
-        from backstay.doctor.probes.watch import gather_for_watch
+        from backstay.doctor.probes.watch import compare_members, gather_for_watch
         from backstay.doctor.subjects.process import CREDENTIALS_REFUSED
         from backstay.doctor.subjects.quorum import MEMBER_UNREACHABLE
         from backstay.doctor.vitals.history import read_history
@@ -77,7 +77,8 @@ class EtcdWatch:
         paths = StateDirectory(self.state).cluster(self.cluster.name)
         history = read_history(paths.etcd_history)
         facts = gather_for_watch(self.reach(), history.samples, LocalHost(self.root), self.clock)
-        outcome = judge(replace(facts, accepted_codes=self.cluster.accept_warnings), history)
+        hashes = compare_members(facts, self.state, self.clock)
+        outcome = judge(replace(facts, accepted_codes=self.cluster.accept_warnings), history, hashes)
         try:
             rewrite(LocalDisk(), paths.etcd_history, json.dumps(to_json(outcome.history)).encode(), mode=0o600)
         except errors.BackstayError:

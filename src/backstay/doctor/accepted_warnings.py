@@ -10,7 +10,7 @@ NEVER_ACCEPTED = {
     "it reports a failed backup": (
         *("backup-failing", "attempt-failed", "run-killed", "unit-failed", "host-silent", "trouble-open"),
         *("copy-behind", "copy-unreachable", "archive-behind", "archive-failing"),
-        *("backup-unreadable", "backup-incomplete", "keys-changed", "snapshot-stale"),
+        *("backup-unreadable", "backup-incomplete", "backup-diverged", "keys-changed", "snapshot-stale"),
     ),
     "it reports lost data": (
         *("history-break", "keys-gone", "backup-ahead", "backup-uncompared"),

@@ -19,6 +19,7 @@ from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_
 from backstay.doctor.vitals.member import HOUR
 from backstay.errors.findings import Finding, FindingKind
 from backstay.etcd.connection_options import share_an_endpoint
+from backstay.snapshot.hash_history import HashHistory
 from backstay.text.values import hex_id
 
 ABSENCE_SECONDS = 15 * 60
@@ -56,13 +57,13 @@ class Outcome(NamedTuple):
     """The findings that have not lasted long enough for an alert."""
 
 
-def judge(facts: Facts, history: WatchHistory) -> Outcome:
+def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> Outcome:
     """The outcome of one look, after the looks in `history`."""
     now, sample = facts.now.timestamp(), facts.sample
     findings = []
     pending = []
     sightings = {}
-    for finding, patience in _troubles(facts):
+    for finding, patience in _troubles(facts, hashes):
         if is_accepted(finding, facts.accepted_codes):
             continue
         key = f"{finding.code} {finding.subject}"
@@ -76,6 +77,8 @@ def judge(facts: Facts, history: WatchHistory) -> Outcome:
     undecided = {key.partition(" ")[0] for key in (*settling, *sightings)}
     if facts.live is None or not facts.live.statuses:
         undecided |= _OF_DATABASE | _codes(quorum.MEMBER_UNREACHABLE, *stalls.KINDS.values())
+    if facts.live is None or not facts.live.members:
+        undecided.add(quorum.HASHES_DIFFER.code)
     undecided -= acceptable(facts.accepted_codes)
     return Outcome(
         findings=tuple(sorted(findings, key=lambda finding: -finding.severity)),
@@ -85,12 +88,13 @@ def judge(facts: Facts, history: WatchHistory) -> Outcome:
     )
 
 
-def _troubles(facts: Facts) -> Iterator[tuple[Finding, float]]:
+def _troubles(facts: Facts, hashes: HashHistory) -> Iterator[tuple[Finding, float]]:
     """Each finding, with the seconds for which it must last."""
     for check in (disk.space, quota.quota, quota.alarms, tls.certificates):
         yield from ((finding, 0) for finding in check.examine(facts) if finding.code in _OF_HOST | _OF_DATABASE)
     yield from ((finding, ABSENCE_SECONDS) for finding in _absences(facts))
     yield from _refusals(facts)
+    yield from ((finding, 0) for finding in _differences(facts, hashes))
     for ailment in find_ailments(facts.vitals):
         if ailment.course is not Course.OVER:
             yield stalls.finding_of(ailment), 0 if ailment.course is Course.REPEATED else STALL_SECONDS
@@ -116,6 +120,18 @@ def _absences(facts: Facts) -> Iterator[Finding]:
             yield quorum.MEMBER_UNREACHABLE.at(subject, "it answers neither this host nor the other members")
         elif not member.client_urls or share_an_endpoint(silent, member.client_urls):
             yield quorum.MEMBER_UNREACHABLE.at(subject, "it does not answer this host")
+
+
+def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
+    """A member differs until it has agreed with others again, or was removed. A restart only makes it lose its hashes."""
+    listed = facts.live.members if facts.live is not None else ()
+    if len(listed) == 1:
+        return
+    for member in listed:
+        last = hashes.members.get(hex_id(member.member_id))
+        if last is not None and last.differs:
+            subject = f"member {member.name or hex_id(member.member_id)}"
+            yield quorum.HASHES_DIFFER.at(subject, f"it has another hash of revision {last.revision}")
 
 
 def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:

@@ -80,6 +80,11 @@ class StateDirectory:
         return self.path / "history"
 
     @property
+    def hashes(self) -> Path:
+        """When the members of each etcd cluster were last compared, by the id of the cluster."""
+        return self.path / "hashes"
+
+    @property
     def absent_disks(self) -> Path:
         """A second state directory for the fingerprints of plain files whose disk is not mounted."""
         return self.path / "absent"

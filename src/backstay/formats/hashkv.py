@@ -62,13 +62,25 @@ CURRENT_RULE = HashRule(skips_tombstone_at_compaction=True, answers_at_compact_r
 
 def rule_of(version: str) -> HashRule:
     """The rule of an etcd release such as `3.5.1`; `3.5` means its newest patch release."""
-    numbers = tuple(int(part) for part in re.findall(r"\d+", version)[:3])
-    line, patch = numbers[:2], numbers[2] if len(numbers) > 2 else _NEWEST_PATCH
+    line, patch = _release_of(version)
     if line <= (3, 4):
         return HashRule(patch >= 34, patch >= 27)
     if line == (3, 5):
         return HashRule(patch >= 16, patch >= 10)
     return CURRENT_RULE
+
+
+def stores_hashes(version: str) -> bool:
+    """Whether a release keeps the hashes of its last compactions.
+
+    3.5.5 to 3.5.9 do so too, but they store a wrong hash after a compaction that a restart has interrupted.
+    """
+    return _release_of(version) >= ((3, 5), 10)
+
+
+def _release_of(version: str) -> tuple[tuple[int, ...], int]:
+    numbers = tuple(int(part) for part in re.findall(r"\d+", version)[:3])
+    return numbers[:2], numbers[2] if len(numbers) > 2 else _NEWEST_PATCH
 
 
 @dataclass(frozen=True, slots=True)

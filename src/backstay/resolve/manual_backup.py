@@ -123,7 +123,10 @@ class ManualBackup:
         parent = access.scratch(request.scratch)
         if request.source == LIVE:
             is_named = request.connection.names_etcd
-            with read_cluster(self.reach(), parent, clock=self._clock, progress=progress, is_named=is_named) as source:
+            state = None if request.is_dry_run else access.state_directory
+            with read_cluster(
+                self.reach(), parent, state=state, clock=self._clock, progress=progress, is_named=is_named
+            ) as source:
                 yield source
             return
         with (

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.etcd.client import Client
+from backstay.etcd.compaction import find_compact_revision
 from backstay.etcd.messages.results import LeaseTimeToLive, RangeResult
 from backstay.etcd.messages.transactions import prefix_end
 from backstay.etcd.metrics_page import read_metric
@@ -21,7 +23,7 @@ from backstay.sources import live_access, live_history
 from backstay.sources.selection import Selection
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry
 from backstay.store.key_ranges import KeyRange, key_range
-from backstay.text.values import NO_COMPACTION, LeaseId, Revision
+from backstay.text.values import LeaseId, Revision
 
 _ANY_KEY = b"\x00"
 _EVERYTHING = (KeyRange(_ANY_KEY, None),)
@@ -60,15 +62,7 @@ class LiveSource(Closing):
 
     @property
     def compact_revision(self) -> Revision:
-        """Found by a binary search with about thirty small reads. etcd returns this revision only with a hash of all data."""
-        lowest, highest = 1, int(self.revision)
-        while lowest < highest:
-            middle = (lowest + highest) // 2
-            if self._can_read(middle):
-                highest = middle
-            else:
-                lowest = middle + 1
-        return Revision(lowest) if lowest > 1 else NO_COMPACTION
+        return find_compact_revision(partial(self._probe, serializable=True), self.revision)
 
     @property
     def salvaged_at(self) -> Revision | None:
@@ -203,13 +197,6 @@ class LiveSource(Closing):
             ):
                 revision = revision or page.header.revision
                 yield page
-
-    def _can_read(self, revision: int) -> bool:
-        try:
-            self._probe(revision, serializable=True)
-        except errors.RevisionCompacted:
-            return False
-        return True
 
 
 def _range_of(selection: Selection) -> tuple[bytes, bytes]:

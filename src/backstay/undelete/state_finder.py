@@ -165,9 +165,15 @@ class StateFinder:
             progress = self._caller.reporter.watch()
             shown.callback(progress.finish)
             taken = self._caller.clock.now()
-            scratch = kube.sources.access.scratch()
+            access = kube.sources.access
             snapshot = kept.enter_context(
-                read_cluster(history.connection, scratch, clock=self._caller.clock, progress=progress)
+                read_cluster(
+                    history.connection,
+                    access.scratch(),
+                    state=access.state_directory,
+                    clock=self._caller.clock,
+                    progress=progress,
+                )
             )
             self.kube = replace(kube, sources=replace(kube.sources, live_snapshot=snapshot.path))
             self._why_unsaved = back_up_history(

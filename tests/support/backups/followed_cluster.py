@@ -236,5 +236,5 @@ def back_up_live(
 ) -> BackupReport:
     """One backup of a running etcd, with these `BackupOptions`."""
     target, taken = BackupTarget(repository, state, BackupSettings(CLUSTER), clock, os.urandom), clock.now()
-    with read_cluster(etcd, scratch, clock=clock, progress=SilentProgress()) as source:
+    with read_cluster(etcd, scratch, state=None, clock=clock, progress=SilentProgress()) as source:
         return create_backup(target, source, BackupOptions(taken=taken, **options), SilentProgress())

@@ -18,6 +18,7 @@ from backstay.doctor.vitals.counters import Counters, Reading
 from backstay.doctor.vitals.history import MOST_SAMPLES, Sample, WatchHistory, periods_of, read_history, with_sample
 from backstay.doctor.watch import judge
 from backstay.errors.suggest import advice, decode_advice, encode_advice
+from backstay.snapshot.hash_history import HashHistory
 from backstay.text.typed_json import to_json
 from tests.support.incidents.doctor_triggers import TRIGGERS
 from tests.support.incidents.vital_signs import MONTH, TIME, gained
@@ -31,7 +32,9 @@ def alerts(world: Callable[[int], Facts], minutes: Iterable[int]) -> dict[int, d
     """The minutes at which the open troubles change, with the evidence for each code."""
     history, told, changes = WatchHistory(), dict[str, str](), {}
     for minute in minutes:
-        outcome = judge(replace(world(minute), now=NOW + timedelta(minutes=minute), samples=history.samples), history)
+        outcome = judge(
+            replace(world(minute), now=NOW + timedelta(minutes=minute), samples=history.samples), history, HashHistory()
+        )
         present = {code: told[code] for code in told.keys() & outcome.undecided}
         present |= {finding.code: finding.evidence for finding in outcome.findings}
         if present.keys() != told.keys():
@@ -155,7 +158,7 @@ def test_without_metrics_a_silent_member_is_pending_at_once_and_told_later() -> 
     url = "https://10.0.0.3:2379"
     silent = replace(health(url), status=None, problem=errors.DEADLINE_EXCEEDED.error("no answer"))
     world = facts(live=live([health(), silent], (member(2), replace(member(3, name="cp3"), client_urls=(url,)))))
-    assert [finding.subject for finding in judge(world, WatchHistory()).pending] == ["member cp3"]
+    assert [finding.subject for finding in judge(world, WatchHistory(), HashHistory()).pending] == ["member cp3"]
     assert list(alerts(lambda at: world, range(0, 30, 5))) == [15]
 
 

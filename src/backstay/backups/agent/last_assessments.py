@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from backstay.backups.agent.destination import CopyState
-from backstay.backups.assessment.findings import describe
+from backstay.backups.assessment.findings import BACKUP_DIVERGED, describe
 from backstay.backups.assessment.last_report import AssessmentReport, warnings_about
 from backstay.errors.findings import Finding
 
@@ -21,6 +21,26 @@ def assessment_findings(
     }
     known = {(finding.code, finding.subject) for finding in told}
     return [finding for key, finding in found.items() if key not in known]
+
+
+def divergence_findings(
+    cluster: str, states: Sequence[CopyState], reports: Mapping[str, AssessmentReport], differences: Mapping[str, float]
+) -> list[Finding]:
+    """A warning for each member that has sent the last backup of a copy, and has differed from other members since.
+
+    `differences` has the time at which each member last did so. Nobody knows when that began, so the backup may be affected.
+    """
+    senders = set()
+    for state in states:
+        report = reports.get(state.last_written)
+        if report is None or report.member not in differences:
+            continue
+        if state.newest is None or state.newest.timestamp() <= differences[report.member]:
+            senders.add(report.member)
+    return [
+        BACKUP_DIVERGED.at(cluster, f"the last backup came from member {member}, whose data differed from the others")
+        for member in sorted(senders)
+    ]
 
 
 def describe_newest(states: Sequence[CopyState], reports: Mapping[str, AssessmentReport]) -> str:

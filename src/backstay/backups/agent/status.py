@@ -16,7 +16,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.agent.destination import POINTS_DISPUTED, CopyState, Verified
 from backstay.backups.agent.etcd_health import EtcdHealth
-from backstay.backups.agent.last_assessments import assessment_findings, describe_newest
+from backstay.backups.agent.last_assessments import assessment_findings, describe_newest, divergence_findings
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.status_findings import (
@@ -105,6 +105,8 @@ class HostState:
     lacking: tuple[Finding, ...] = ()
     reports: Mapping[str, AssessmentReport] = field(default_factory=dict)
     is_running: bool = False
+    differences: Mapping[str, float] = field(default_factory=dict)
+    """When the data of a member last differed from that of the others, by its id."""
 
 
 class Cause(NamedTuple):
@@ -286,7 +288,10 @@ def judge(
     first = next((copy.name for copy in copies if copy.form == _REPOSITORY), "")
     with known(cluster=cluster, repository=first):
         attempts = _attempt_findings(status.copies)
-        of_hosts = _host_findings(cluster, host, valid) | _unread_findings(copies, valid)
+        diverged = divergence_findings(cluster, states, host.reports, host.differences)
+        of_hosts = _host_findings(cluster, (*host.lacking, *diverged), host.problems, valid) | _unread_findings(
+            copies, valid
+        )
         findings = (
             *assessment_findings(cluster, states, host.reports, host.lacking),
             *_storage_findings(status),
@@ -357,16 +362,16 @@ def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
     return [_as_note_if(COPIES_MISSING.at(status.cluster, evidence), is_advice=is_safe)]
 
 
-def _host_findings(cluster: str, host: HostState, entries: Sequence[Entry]) -> dict[Finding, Cause]:
+def _host_findings(
+    cluster: str, own: Sequence[Finding], problems: Sequence[Problem], entries: Sequence[Entry]
+) -> dict[Finding, Cause]:
     """What this host knows, and what each other host has recorded with its last verdict."""
-    findings = {finding: Cause(finding.code) for finding in host.lacking}
-    for problem in host.problems:
+    findings = {finding: Cause(finding.code) for finding in own}
+    for problem in problems:
         findings[TROUBLE_OPEN.at(problem.copy or cluster, problem.evidence, remedy=problem.remedy)] = Cause(
             problem.code
         )
-    seen = {(problem.copy, problem.code) for problem in host.problems} | {
-        ("", finding.code) for finding in host.lacking
-    }
+    seen = {(problem.copy, problem.code) for problem in problems} | {("", finding.code) for finding in own}
     for verdict in {entry.host: entry for entry in entries if entry.kind is Kind.VERDICT}.values():
         for trouble in verdict.troubles:
             if (

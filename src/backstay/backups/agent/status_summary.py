@@ -9,7 +9,7 @@ from backstay import errors
 from backstay.backups.agent import status_findings as verdict
 from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.assessment.findings import BACKUP_INCOMPLETE, BACKUP_UNREADABLE
+from backstay.backups.assessment.findings import BACKUP_DIVERGED, BACKUP_INCOMPLETE, BACKUP_UNREADABLE
 from backstay.history.findings import BACKUP_UNCOMPARED
 from backstay.history.holds import HISTORY_BREAK, Suspicion
 from backstay.repository.points.name_conflicts import NAME_SHARED
@@ -24,6 +24,7 @@ _PHRASES = {
     verdict.BACKUP_IN_FUTURE.code: "the last backup in {} is dated in the future",
     SNAPSHOT_STALE.code: "the last backup may lack the newest writes",
     BACKUP_UNREADABLE.code: "the last backup cannot decrypt its own values",
+    BACKUP_DIVERGED.code: "the last backup came from a member with different data",
     BACKUP_INCOMPLETE.code: "the last backup lacks a file",
     NAME_SHARED.code: "two clusters have this name in {}",
     POINTS_DISPUTED.code: "backups in {} were wrongly marked for deletion",

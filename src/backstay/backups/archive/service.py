@@ -55,6 +55,7 @@ class ArchiveJob:
     options: ConnectionOptions
     scratch: Path
     intervals: Intervals | None = None
+    state_directory: Path | None = None
 
 
 def keep_archive(
@@ -148,7 +149,13 @@ class _Backups:
         trusted_key(self.repository, self.state)  # first, because reading the cluster may take minutes
         target = BackupTarget(self.repository, self.state, self.job.settings, self.clock, self.entropy)
         options = replace(options, taken=self.clock.now())
-        with read_cluster(self.job.options, self.job.scratch, clock=self.clock, progress=SilentProgress()) as source:
+        with read_cluster(
+            self.job.options,
+            self.job.scratch,
+            state=self.job.state_directory,
+            clock=self.clock,
+            progress=SilentProgress(),
+        ) as source:
             return create_backup(target, source, options, SilentProgress()).point.manifest.id
 
 

@@ -35,13 +35,14 @@ def assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -
     The trial backup of `run --test` does not, because it has no companions.
     """
     return source.computing.once(
-        (assess, settings.cluster, *settings.companions), lambda: _assess(source.current, store, settings)
+        (assess, settings.cluster, *settings.companions), lambda: _assess(source, store, settings)
     )
 
 
-def _assess(current: Answer, store: OpenedStore, settings: BackupSettings) -> Assessed:
+def _assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -> Assessed:
     from backstay.backups.assessment.readable import Readable, check_readable
 
+    current = source.current
     companions, left_out = settings.read_companions()
     files = () if companions is None else companions.files
     lacking = [finding for finding in left_out if finding.subject not in settings.given_up]
@@ -58,7 +59,7 @@ def _assess(current: Answer, store: OpenedStore, settings: BackupSettings) -> As
     if complete is Answer.YES and any(finding.severity > Severity.NOTE for finding in lacking_files(settings)):
         complete = Answer.UNKNOWN  # backstay.toml leaves files out, which `status` reports
     findings = (*findings_of(Assessment(current=current), settings.cluster), *readable.findings, *lacking)
-    report = report._replace(findings=findings, secrets=readable.secrets)
+    report = report._replace(findings=findings, secrets=readable.secrets, member=source.described.get("member", ""))
     return Assessed(companions, Assessment(current, readable.answer, complete), report)
 
 

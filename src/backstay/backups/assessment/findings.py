@@ -25,6 +25,13 @@ BACKUP_INCOMPLETE = declare(
     _ASK_RUN,
     Route(explained_by=(Alert.PROMISES,)),
 )
+BACKUP_DIVERGED = declare(
+    "backup-diverged",
+    Severity.WARNING,
+    "The last backup came from a member whose data has since been found to differ from that of other members. So the backup may "
+    "have wrong values.",
+    "run `sudo backstay doctor` on a host of etcd; when the members agree again, make a new backup with `backstay run --now`",
+)
 KEYS_CHANGED = declare(
     "keys-changed",
     Severity.WARNING,

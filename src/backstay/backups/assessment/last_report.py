@@ -32,6 +32,8 @@ class AssessmentReport(NamedTuple):
     """The usable files and the `lost` ones, which the next backup should have. Releases up to 0.7.0 have noted none."""
     lost: Mapping[str, datetime] = {}
     """Since when each of these paths is missed."""
+    member: str = ""
+    """The id of the member that has sent the snapshot; empty if that is unknown."""
 
 
 def report_file(state_directory: Path, cluster: str, copy: str) -> Path:
@@ -73,6 +75,7 @@ def read_report(file: Path) -> AssessmentReport | None:
                 path: UsableFile(one["kind"], one["identity"]) for path, one in fields.get("expected", {}).items()
             },
             lost={path: datetime.fromisoformat(since) for path, since in fields.get("lost", {}).items()},
+            member=str(fields.get("member", "")),
         )
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return None

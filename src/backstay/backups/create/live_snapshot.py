@@ -67,18 +67,31 @@ BackupSource: TypeAlias = ReadCluster | NamedStore
 
 @contextmanager
 def read_cluster(
-    options: ConnectionOptions, parent: Path, *, clock: Clock, progress: Progress, is_named: bool = False
+    options: ConnectionOptions,
+    parent: Path,
+    *,
+    state: Path | None,
+    clock: Clock,
+    progress: Progress,
+    is_named: bool = False,
 ) -> Iterator[ReadCluster]:
     """Save a snapshot, and close the connection. `is_named` as in `running_source`. Raises its errors, and those of saving.
 
     The snapshot is unencrypted, in memory or on the disk of `parent`. The file has no name, so it disappears with this process.
+    `state` is the state directory of this host; None if it must not change.
     """
     with scratch_directory(parent) as directory, Computing() as computing, ExitStack() as stack:
         with running_source(options, clock=clock, is_named=is_named) as member:
             tell_detail(member.why)
             saved = stack.enter_context(
                 saved_without_name(
-                    directory, member.source, disk=LocalDisk(), clock=clock, progress=progress, beside=computing.begin
+                    directory,
+                    member.source,
+                    disk=LocalDisk(),
+                    clock=clock,
+                    progress=progress,
+                    state=state,
+                    beside=computing.begin,
                 )
             )
         computing.learn(saved.classification)

@@ -95,7 +95,9 @@ def rotate(
     remove_leftovers(staging_parent)
     with (
         NamelessFile(staging_parent) as sealed,
-        saved_without_name(staging_parent, source, disk=disk, clock=clock, progress=progress) as report,
+        saved_without_name(
+            staging_parent, source, disk=disk, clock=clock, progress=progress, state=options.state_directory
+        ) as report,
     ):
         if report.size < options.min_size:
             why = f"the snapshot has {report.size} bytes, and --min-size requires {options.min_size} bytes"

@@ -100,7 +100,15 @@ def command(
     _stop_by_signals(stopped)
     reports = _Reports(call, cluster)
     intervals = Intervals().faster(scale)
-    job = ArchiveJob(backup.settings, call.opened, call.state, options, call.access.scratch(scratch), intervals)
+    job = ArchiveJob(
+        backup.settings,
+        call.opened,
+        call.state,
+        options,
+        call.access.scratch(scratch),
+        intervals,
+        call.access.state_directory,
+    )
     keep_archive(
         job, stopped.is_set, clock=call.clock, entropy=os.urandom, report=reports.status, backed_up=reports.backup,
         began=reports.first_backup,

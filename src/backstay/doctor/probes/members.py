@@ -60,7 +60,7 @@ _STARTED = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationK
 
 def ask(options: ConnectionOptions, clock: Clock, check: HealthCheck | None = None) -> LiveFacts:
     """Ask the endpoints, and then the other members that they list, with the same credentials."""
-    options, check, begun = _hurried(options), check or _healths, clock.monotonic()
+    options, check, begun = hurried(options), check or _healths, clock.monotonic()
     try:
         healths = check(options, clock)
     except BackstayError as problem:  # our own credentials are wrong
@@ -89,7 +89,7 @@ def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
     serving = [(health, status) for health, status in facts.live.statuses if not health.problem] if facts.live else []
     if not serving or facts.options is None:
         return {}
-    options, revision = _hurried(facts.options), max(status.header.revision for _, status in serving)
+    options, revision = hurried(facts.options), max(status.header.revision for _, status in serving)
 
     def hash_of(endpoint: Endpoint) -> tuple[str, DataHash | None]:
         with Client(options.only(endpoint), clock=clock) as client:
@@ -276,7 +276,8 @@ def _are_twins(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
     return one.cluster_id == other.cluster_id and bool(one.members and other.members) and are_apart
 
 
-def _hurried(options: ConnectionOptions) -> ConnectionOptions:
+def hurried(options: ConnectionOptions) -> ConnectionOptions:
+    """`options` with the short deadlines of a probe."""
     return replace(
         options,
         dial_timeout_seconds=min(options.dial_timeout_seconds, DIAL_SECONDS),

@@ -1,7 +1,8 @@
-"""The few facts that the watch of `run` needs. Unlike `gather`, it reads no data, and asks for no hash."""
+"""The few facts that the watch of `run` needs. Unlike `gather`, it reads no data, and makes no member compute a hash."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 from concurrent.futures import ThreadPoolExecutor
@@ -14,14 +15,17 @@ from backstay.doctor.probes import machine, members, vitals
 from backstay.doctor.vitals.history import Sample
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
+from backstay.etcd.compaction import find_compact_revision
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint, share_an_endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import Alarm, AlarmType
+from backstay.etcd.stored_hashes import compare_hashes, hashes_of_earlier_compaction, reader_of
 from backstay.host import Host
 from backstay.host.discovery import Installation, discover
 from backstay.host.discovery.urls import ADVERTISED, host_of, urls_of
 from backstay.https.loopback import is_loopback
 from backstay.runtime.clock import Clock
+from backstay.snapshot.hash_history import HashHistory, HashHistoryFile
 from backstay.text.values import MemberId
 
 _ALARM = re.compile(r"(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)")
@@ -44,6 +48,35 @@ def gather_for_watch(options: ConnectionOptions, samples: tuple[Sample, ...], ho
     seen = {certificate.path for certificate in facts.certificates}
     own = (read(CertificatePaths(what, Path(file))) for what, file in used.items() if file and Path(file) not in seen)
     return replace(facts, certificates=(*facts.certificates, *own), vitals=vitals.take_vitals(facts, host, clock))
+
+
+def compare_members(facts: Facts, state: Path, clock: Clock) -> HashHistory:
+    """Compare the hashes that the voters have stored at the compaction before the last. Returns all that this host knows then."""
+    if facts.options is None or facts.live is None or not facts.live.statuses:
+        return HashHistory()
+    cluster = facts.live.statuses[0][1].header.cluster_id
+    file = HashHistoryFile(state, cluster)
+    voters = {
+        status.header.member_id: (health.endpoint, status.header.revision)
+        for health, status in facts.live.statuses
+        if status.header.cluster_id == cluster and not status.is_learner
+    }
+    if len(voters) <= 1:
+        return file.history
+    options = members.hurried(facts.options)
+    with contextlib.suppress(BackstayError), contextlib.ExitStack() as stack:
+        clients = {
+            member: stack.enter_context(Client(options.only(endpoint), clock=clock))
+            for member, (endpoint, _) in voters.items()
+        }
+        newest = max(voters, key=lambda member: voters[member][1])
+        compact_revision = find_compact_revision(reader_of(clients[newest]), voters[newest][1])
+        file.update(lambda history: history.with_compaction(compact_revision))
+        earlier = file.history.compaction_before(compact_revision)
+        if earlier is not None:
+            agreement = compare_hashes(earlier, hashes_of_earlier_compaction(clients, earlier))
+            file.update(lambda history: history.with_stored_hashes(agreement, facts.now.timestamp()))
+    return file.history
 
 
 def _is_member(etcd: Installation, urls: list[str], live: LiveFacts) -> bool:

@@ -120,7 +120,9 @@ def _back_up_cluster(
             return opened.store(source, taken).point
 
     try:
-        with read_cluster(options, tools.spill, clock=tools.clock, progress=tools.progress) as source:
+        with read_cluster(
+            options, tools.spill, state=access.state_directory, clock=tools.clock, progress=tools.progress
+        ) as source:
             tools.progress.begin("backing up the recovered cluster", None)
             patience = _LEAST_SECONDS + source.saved.size / _SLOW_BYTES_PER_SECOND
             results = ThreadedWorkers().work({copy.name: partial(store, copy, source) for copy in copies}, patience)

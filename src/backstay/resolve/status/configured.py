@@ -48,6 +48,7 @@ from backstay.resolve.status.rebuilt_host import unstarted_backups
 from backstay.resolve.status.timer import TIMER_REMOVED, timer_note
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
+from backstay.snapshot.hash_history import read_differences
 from backstay.telemetry import Reporter
 
 Result = TypeVar("Result")
@@ -142,6 +143,7 @@ def cluster_status(
         lacking=tuple(_lacking(copies)),
         reports=read_reports(wiring.access.state_directory, cluster.name),
         is_running=is_running,
+        differences=read_differences(wiring.access.state_directory),
     )
     etcd = read_etcd_health(wiring.access.state_directory, cluster.name) if cluster.watch else None
     status = judge(cluster.name, promise, statuses, now, next_start, host)

@@ -2,13 +2,14 @@
 
 A file gets its final name only after it has been verified.
 
-    target         the path of the file, and whether there is enough room
-    stream         chunks of the Snapshot call -> bytes on disk and their SHA-256
-    hash_check     compares HashKV of the file with HashKV of the members
-    verify         everything that must be true before a file may be kept
-    member_choice  chooses the member in a running cluster, and connects to it
-    save           carries out all steps in order
-    offline        a snapshot of a member that does not run
+    target             the path of the file, and whether there is enough room
+    stream             chunks of the Snapshot call -> bytes on disk and their SHA-256
+    hash_check         compares HashKV of the file with HashKV of the members
+    stored_hash_check  compares the members of a large database without pausing them
+    verify             everything that must be true before a file may be kept
+    member_choice      chooses the member in a running cluster, and connects to it
+    save               carries out all steps in order
+    offline            a snapshot of a member that does not run
 """
 
 from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict

@@ -27,6 +27,7 @@ from backstay.runtime.wait import poll
 from backstay.text.values import MemberId, Revision, hex_id
 
 if TYPE_CHECKING:
+    from backstay.etcd.client import Client
     from backstay.etcd.messages.results import HashKV
 
 WAIT_SECONDS = 3.0
@@ -56,6 +57,8 @@ class HashSource:
     endpoint: str
     member_id: MemberId
     ask: Callable[[Revision], HashKV]
+    client: Client | None = None
+    """The connection over which a backup asks for the hashes that the member has stored."""
 
     def __str__(self) -> str:
         return f"{self.endpoint} (member {hex_id(self.member_id)})"
@@ -183,3 +186,15 @@ def compare(answer: MemberHash, revision: Revision, compact_revision: Revision, 
             f"file is {expected}"
         )
     return Comparison(member.endpoint, member.member_id, verdict, why, got.hash, got.compact_revision)
+
+
+def members_disagree(sender: HashSource, *, where: Sequence[str], why: Sequence[str]) -> BackstayError:
+    """The error that refuses the snapshot of `sender`. `where` are the endpoints that differ; `why` lists the hashes."""
+    return errors.MEMBERS_DISAGREE.error(
+        f"not all members have the same keys as {sender}",
+        where=", ".join(where),
+        why="\n".join(why),
+        next_step="do not compact or restart any member; save a snapshot of each member with "
+        "`backstay snapshot save FILE --endpoints MEMBER --skip-other-members`, and compare the snapshots to find the member "
+        "that differs",
+    )

@@ -50,7 +50,8 @@ class _Clients:
         return self._clients[endpoint]
 
     def hashes(self, endpoint: Endpoint, member_id: MemberId) -> HashSource:
-        return HashSource(str(endpoint), member_id, self.of(endpoint).maintenance.hash_kv)
+        client = self.of(endpoint)
+        return HashSource(str(endpoint), member_id, client.maintenance.hash_kv, client)
 
     def close(self) -> None:
         for client in self._clients.values():

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
-from dataclasses import field
+from dataclasses import field, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -23,8 +23,10 @@ from backstay.errors.suggest import advice
 from backstay.formats.hashkv import HashKV
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.hash_history import HashHistoryFile
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.save.hash_check import Comparison, HashSource
+from backstay.snapshot.save.stored_hash_check import StoredCheck, check_stored_hashes, note_fresh_hashes
 from backstay.snapshot.save.stream import Received, receive
 from backstay.snapshot.save.target import check_target, refuse_newer
 from backstay.snapshot.save.verify import SaveProof, prove
@@ -32,7 +34,7 @@ from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.snapshot.status import Status, status_of
 from backstay.snapshot.verify import Check, Level
 from backstay.telemetry import Progress, SilentProgress
-from backstay.text.values import ClusterId, MemberId, Revision
+from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision
 
 if TYPE_CHECKING:
     from backstay.etcd.services.snapshot_stream import SnapshotChunk
@@ -45,8 +47,8 @@ _PAUSES = (0.5, 2.0, 4.0)
 _QUICKLY_HASHED_BYTES = 128 << 20
 """A member answers no write while it computes HashKV, for about half a second for each GiB.
 
-So above this size, a backup does not ask the member that has sent the snapshot. It would hash the very pages whose SHA-256 it has
-just sent. The hashes of the other members are independent evidence, and are always compared.
+Up to this size, every backup asks all members for a fresh hash, which covers the newest writes too. Above it, a backup relies on
+`stored_hash_check`, and never on a fresh hash of the sender: that would cover the very pages whose SHA-256 it has just sent.
 """
 
 
@@ -128,8 +130,9 @@ def save(
     began = clock.monotonic()
     check = partial(check_target, replaces=replaces, free_bytes=free_bytes)
     check(path, 0)
+    proving = partial(_prove, source=source, clock=clock, progress=progress, classifies=beside is not None)
     with durable_file(disk, path, mode=MODE, replaces=replaces) as file:
-        received, proof = _fetch(file, path, source, clock, progress, check, beside, is_kept=True)
+        received, proof = _fetch(file, path, source, clock, progress, check, beside, proving, is_kept=True)
         if replaces:
             refuse_newer(path, proof.inspection.current_revision)
     return _report(path, source, received, proof, clock.monotonic() - began)
@@ -143,11 +146,13 @@ def saved_without_name(
     disk: Disk,
     clock: Clock,
     progress: Progress,
+    state: Path | None = None,
     beside: Callable[[Path], None] | None = None,
 ) -> Iterator[SaveReport]:
     """Save a verified snapshot to a `NamelessFile` of `directory`. The end of the `with` block deletes the file.
 
-    While the block runs, the file can be opened at the report's `path`. Raises the same errors as `save`.
+    While the block runs, the file can be opened at the report's `path`. In the directory `state`, this host remembers when it has
+    compared the members. Raises the same errors as `save`.
     """
     began = clock.monotonic()
     with translated(directory):
@@ -156,9 +161,12 @@ def saved_without_name(
     def check(_: Path, size: int) -> None:
         nameless.require(size, "the snapshot")
 
+    proving = partial(
+        _prove_backup, source=source, state=state, clock=clock, progress=progress, classifies=beside is not None
+    )
     with nameless:
         file = DurableFile(disk, Held(nameless.path, nameless.fileno()))
-        received, proof = _fetch(file, directory, source, clock, progress, check, beside, is_kept=False)
+        received, proof = _fetch(file, directory, source, clock, progress, check, beside, proving, is_kept=False)
         yield _report(nameless.path, source, received, proof, clock.monotonic() - began)
 
 
@@ -170,6 +178,7 @@ def _fetch(
     progress: Progress,
     check: Callable[[Path, int], object],
     beside: Callable[[Path], None] | None,
+    proving: Callable[[Path], SaveProof],
     *,
     is_kept: bool,
 ) -> tuple[Received, SaveProof]:
@@ -197,21 +206,49 @@ def _fetch(
                 flushing.flush()
             if beside is not None:
                 beside(file.path)
-            proof = prove(
-                file.path,
-                source=source.hashes,
-                others=source.others,
-                etcd_version=source.etcd_version,
-                clock=clock,
-                progress=progress,
-                classifies=beside is not None,
-                asks_source=is_kept or received.size <= _QUICKLY_HASHED_BYTES,
-            )
+            proof = proving(file.path)
             _refuse_outdated(source, proof.inspection.current_revision)
         progress.finish()
     except OSError as problem:
         raise target_error(problem, target, needed_bytes=needed_bytes) from problem
     return received, proof
+
+
+def _prove(
+    path: Path, *, source: SnapshotSource, clock: Clock, progress: Progress, classifies: bool, asks_source: bool = True
+) -> SaveProof:
+    return prove(
+        path,
+        source=source.hashes,
+        others=source.others,
+        etcd_version=source.etcd_version,
+        clock=clock,
+        progress=progress,
+        classifies=classifies,
+        asks_source=asks_source,
+    )
+
+
+def _prove_backup(
+    path: Path, *, source: SnapshotSource, state: Path | None, clock: Clock, progress: Progress, classifies: bool
+) -> SaveProof:
+    """Like `_prove`, but the members of a large database go on answering writes."""
+    is_small = path.stat().st_size <= _QUICKLY_HASHED_BYTES
+    history = HashHistoryFile(state, source.cluster_id)
+    now = clock.now().timestamp()
+    stored = StoredCheck(due=source.others)
+    if source.others and not is_small:
+        stored = check_stored_hashes(source.hashes, source.others, _compact_revision(path), history, now)
+    asked = replace(source, others=stored.due)
+    proof = _prove(path, source=asked, clock=clock, progress=progress, classifies=classifies, asks_source=is_small)
+    note_fresh_hashes(source.hashes, proof.comparisons, proof.inspection.current_revision, history, now)
+    return replace(proof, comparisons=(*proof.comparisons, *stored.comparisons))
+
+
+def _compact_revision(path: Path) -> Revision:
+    with suppress(errors.BackstayError), open_file(path) as store:  # the proof describes damage
+        return store.compact_revision
+    return NO_COMPACTION
 
 
 def _lags(path: Path, source: SnapshotSource) -> bool:

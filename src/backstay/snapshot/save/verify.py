@@ -149,13 +149,10 @@ def _refuse_differences(source: HashSource, own: Comparison | None, compared: Se
         )
     different = [comparison for comparison in compared if comparison.verdict is Verdict.DIFFERENT]
     if different:
-        raise errors.MEMBERS_DISAGREE.error(
-            f"not all members have the same keys as {source}",
-            where=", ".join(comparison.endpoint for comparison in different),
-            why="\n".join(f"{comparison.endpoint}: {comparison.why}" for comparison in different),
-            next_step="do not compact or restart any member; save a snapshot of each member with "
-            "`backstay snapshot save FILE --endpoints MEMBER --skip-other-members`, and compare the snapshots to find the member "
-            "that differs",
+        raise hash_check.members_disagree(
+            source,
+            where=[comparison.endpoint for comparison in different],
+            why=[f"{comparison.endpoint}: {comparison.why}" for comparison in different],
         )
 
 

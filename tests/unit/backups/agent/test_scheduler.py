@@ -405,6 +405,7 @@ def test_nothing_hangs_on_the_cluster_while_copies_are_stored(tmp_path: Path) ->
         reading = read_cluster(
             ConnectionOptions.of([member.endpoint]),
             tmp_path,
+            state=None,
             clock=SteppingClock(),
             progress=SilentProgress(),
         )

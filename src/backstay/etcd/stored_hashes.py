@@ -1,0 +1,92 @@
+"""Compares members by the hashes that they have stored at a compaction.
+
+A member answers no write while it computes HashKV. But each compaction reads all records anyway, and the member keeps the hashes of
+the last ten in memory. For the revision of such a compaction, HashKV returns the stored hash at once.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+from backstay.errors import BackstayError
+from backstay.etcd.compaction import ReadAt, is_compacted
+from backstay.formats.hashkv import stores_hashes
+from backstay.text.values import MemberId, hex_id
+
+if TYPE_CHECKING:
+    from backstay.etcd.client import Client
+    from backstay.etcd.messages.results import HashKV
+
+_log = logging.getLogger(__name__)
+
+_ANY_KEY = b"\x00"
+
+
+class Agreement(NamedTuple):
+    """The result of a comparison at `revision`. A member that is in neither set was not compared."""
+
+    revision: int
+    same: frozenset[MemberId] = frozenset()
+    different: frozenset[MemberId] = frozenset()
+
+
+def compare_hashes(revision: int, hashes: Mapping[MemberId, HashKV]) -> Agreement:
+    """Which members have the hash of the majority. If no hash has a majority, each member counts as different.
+
+    A hash depends on the compaction before it, so only hashes with the most common compact revision are compared.
+    """
+    if not hashes:
+        return Agreement(revision)
+    ((compact_revision, count),) = Counter(answer.compact_revision for answer in hashes.values()).most_common(1)
+    if count == 1:
+        return Agreement(revision)
+    comparable = {member: one.hash for member, one in hashes.items() if one.compact_revision == compact_revision}
+    votes = Counter(comparable.values())
+    same = frozenset(member for member, value in comparable.items() if 2 * votes[value] > count)
+    return Agreement(revision, same=same, different=frozenset(comparable) - same)
+
+
+def hashes_of_earlier_compaction(clients: Mapping[MemberId, Client], revision: int) -> dict[MemberId, HashKV]:
+    """The stored hashes of a compaction before the last one. This never makes a member compute a hash.
+
+    A member that was restarted has lost its hashes, and answers "compacted". One that lags would compute, so it is not asked.
+    """
+
+    def ask(client: Client) -> HashKV | None:
+        return client.maintenance.hash_kv(revision) if is_compacted(reader_of(client), revision) else None
+
+    return _ask_all(clients, ask)
+
+
+def hashes_of_last_compaction(clients: Mapping[MemberId, Client], revision: int) -> dict[MemberId, HashKV]:
+    """The hashes of the last compaction. A member computes its hash if it is still compacting, or was restarted since."""
+    return _ask_all(clients, lambda client: client.maintenance.hash_kv(revision))
+
+
+def reader_of(client: Client) -> ReadAt:
+    """The small read that shows how far the member of `client` is compacted."""
+    return lambda revision: client.kv.range(_ANY_KEY, revision=revision, count_only=True, serializable=True)
+
+
+def _ask_all(clients: Mapping[MemberId, Client], ask: Callable[[Client], HashKV | None]) -> dict[MemberId, HashKV]:
+    with ThreadPoolExecutor(max(1, len(clients)), thread_name_prefix="backstay-stored-hashes") as pool:
+        answers = pool.map(partial(_ask_one, ask), clients.keys(), clients.values())
+        return {member: answer for member, answer in zip(clients, answers, strict=True) if answer is not None}
+
+
+def _ask_one(ask: Callable[[Client], HashKV | None], member: MemberId, client: Client) -> HashKV | None:
+    """None unless `member` itself has answered: several hosts may publish `localhost` as their address."""
+    try:
+        status = client.maintenance.status()
+        if status.header.member_id != member or not stores_hashes(status.version):
+            return None
+        answer = ask(client)
+    except BackstayError as problem:
+        _log.info("member %s has returned no stored hash: %s", hex_id(member), problem)
+        return None
+    return answer if answer is not None and answer.member_id == member else None

@@ -1,0 +1,115 @@
+"""Compares the members for the backup of a large database, which must not pause their writes.
+
+Stored hashes cost nothing. Only a member that they have not covered for a day must compute a fresh one: its release is too old,
+nobody compacts, or it was restarted before this host had ever compared it.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from backstay.etcd.stored_hashes import (
+    Agreement,
+    compare_hashes,
+    hashes_of_earlier_compaction,
+    hashes_of_last_compaction,
+)
+from backstay.snapshot.hash_history import HashHistory, HashHistoryFile
+from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict, members_disagree
+from backstay.text.values import MemberId
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from backstay.etcd.client import Client
+    from backstay.etcd.messages.results import HashKV
+
+_log = logging.getLogger(__name__)
+
+
+class StoredCheck(NamedTuple):
+    """The other members that are `due` for a fresh hash, and the `comparisons` of the rest."""
+
+    due: tuple[HashSource, ...]
+    comparisons: tuple[Comparison, ...] = ()
+
+
+def check_stored_hashes(
+    sender: HashSource, others: Sequence[HashSource], compact_revision: int, file: HashHistoryFile, now: float
+) -> StoredCheck:
+    """Compare the `sender` of a snapshot, which has this `compact_revision`, with the `others`. Raises `MEMBERS_DISAGREE`."""
+    confirmed: set[MemberId] = set()
+
+    def compare(revision: int, hashes: Mapping[MemberId, HashKV]) -> None:
+        agreement = compare_hashes(revision, hashes)
+        file.update(lambda history: history.with_stored_hashes(agreement, now))
+        if agreement.different:
+            _refuse((sender, *others), sender, agreement, hashes)
+        if sender.member_id in agreement.same:
+            confirmed.update(agreement.same)
+
+    file.update(lambda history: history.with_compaction(compact_revision))
+    earlier = file.history.compaction_before(compact_revision)
+    if earlier is not None:
+        compare(earlier, hashes_of_earlier_compaction(_clients((sender, *others)), earlier))
+
+    # These members would have to compute a hash anyway. That of the last compaction is nearly always stored.
+    due = _due(sender, others, file.history, now)
+    if due and compact_revision > 0 and _is_news(compact_revision, (sender, *due), file.history):
+        hashes = hashes_of_last_compaction(_clients(due), compact_revision)
+        if hashes:
+            compare(compact_revision, hashes | hashes_of_last_compaction(_clients([sender]), compact_revision))
+
+    due = _due(sender, others, file.history, now)
+    _log.info("confirmed by stored hashes: %d members; due for a fresh hash: %d", len(confirmed), len(due))
+    return StoredCheck(due, tuple(_comparison(other, confirmed) for other in others if other not in due))
+
+
+def note_fresh_hashes(
+    sender: HashSource, comparisons: Sequence[Comparison], revision: int, file: HashHistoryFile, now: float
+) -> None:
+    """Remember the other members whose fresh hash is that of the snapshot. They confirm its `sender` too."""
+    same = {comparison.member_id for comparison in comparisons if comparison.verdict is Verdict.SAME}
+    if same - {sender.member_id}:
+        agreement = Agreement(revision, same=frozenset({sender.member_id, *same}))
+        file.update(lambda history: history.with_fresh_hashes(agreement, now))
+
+
+def _due(sender: HashSource, others: Sequence[HashSource], history: HashHistory, now: float) -> tuple[HashSource, ...]:
+    """The sender is never asked for a fresh hash. If it is due, the others are compared with its snapshot."""
+    if history.is_due(sender.member_id, now):
+        return tuple(others)
+    return tuple(other for other in others if history.is_due(other.member_id, now))
+
+
+def _is_news(revision: int, members: Sequence[HashSource], history: HashHistory) -> bool:
+    return any(history.is_new(member.member_id, revision) for member in members)
+
+
+def _clients(members: Sequence[HashSource]) -> dict[MemberId, Client]:
+    return {member.member_id: member.client for member in members if member.client is not None}
+
+
+def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
+    if member.member_id in confirmed:
+        return Comparison(member.endpoint, member.member_id, Verdict.SAME)
+    why = "it has no comparable hash of a compaction, and was compared less than a day ago"
+    return Comparison(member.endpoint, member.member_id, Verdict.NOT_COMPARED, why)
+
+
+def _refuse(
+    members: Sequence[HashSource], sender: HashSource, agreement: Agreement, hashes: Mapping[MemberId, HashKV]
+) -> None:
+    compared = agreement.same | agreement.different
+    raise members_disagree(
+        sender,
+        where=[member.endpoint for member in members if member.member_id in agreement.different],
+        why=[
+            f"{member.endpoint}: at its compaction of revision {agreement.revision}, the hash was "
+            f"{hashes[member.member_id].hash}"
+            for member in members
+            if member.member_id in compared
+        ],
+    )
