@@ -129,3 +129,16 @@ def test_the_history_ends_behind_a_proxy_that_reports_no_progress(
                 assert [record.item.version for record in source.history(b"/a")] == [1, 2]
         finally:
             proxy.kill()
+
+
+def test_keys_without_their_values_have_their_leases(etcd_peer: Peer, start_etcd: StartEtcd) -> None:
+    """etcd 3.7 leaves them out, so that keys which expire would count as lasting."""
+    etcd = start_etcd(etcd_peer)
+    with Client(options(etcd)) as client:
+        lease = client.lease.grant(600).lease_id
+        client.kv.put(b"/a", b"3", lease=lease)
+        client.kv.put(b"/b", b"2")
+        client.kv.put(b"/c", b"1", lease=lease)
+        with open_direct("live", connect=lambda: Client(options(etcd))) as source:
+            leases = [(entry.key, entry.lease) for entry in source.keys(Selection(), sizes=False)]
+    assert leases == [(b"/a", lease), (b"/b", 0), (b"/c", lease)]

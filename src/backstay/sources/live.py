@@ -8,16 +8,18 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator, Sequence
-from functools import partial
+from functools import cached_property, partial
 
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.etcd.client import Client
 from backstay.etcd.compaction import find_compact_revision
+from backstay.etcd.messages import results
 from backstay.etcd.messages.results import LeaseTimeToLive, RangeResult
 from backstay.etcd.messages.transactions import prefix_end
 from backstay.etcd.metrics_page import read_metric
 from backstay.formats.mvcc import KeyValue, Record
+from backstay.formats.requests import SortTarget
 from backstay.runtime.closeable import Closing
 from backstay.sources import live_access, live_history
 from backstay.sources.selection import Selection
@@ -28,6 +30,7 @@ from backstay.text.values import LeaseId, Revision
 _ANY_KEY = b"\x00"
 _EVERYTHING = (KeyRange(_ANY_KEY, None),)
 _QUOTA = "etcd_server_quota_backend_bytes"
+_RELEASES_WITH_LEASES = ("3.3.", "3.4.", "3.5.", "3.6.")
 _PAGE_KEYS = 1000
 _VALUE_PAGE_KEYS = 50
 """Values may be megabytes long, and a page must fit into one message."""
@@ -90,7 +93,8 @@ class LiveSource(Closing):
     def keys(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Iterator[Entry]:
         matches = selection.matches
         for page in self._pages(selection, revision, _VALUE_PAGE_KEYS if sizes else _PAGE_KEYS, keys_only=not sizes):
-            for item in page.items:
+            revision = revision or page.header.revision
+            for item in page.items if sizes else self._with_leases(page.items, revision):
                 if matches(item.key):
                     size = len(item.value) if sizes else None
                     yield Entry(item.key, item.create_revision, item.mod_revision, item.version, item.lease, size)
@@ -197,6 +201,29 @@ class LiveSource(Closing):
             ):
                 revision = revision or page.header.revision
                 yield page
+
+    def _with_leases(self, items: Sequence[results.KeyValue], revision: Revision) -> Sequence[results.KeyValue]:
+        """The `items` of a page that has only keys. From 3.7 on, etcd reads such a page from its index, which has no leases.
+
+        To sort by value, it reads the records, and still sends no values. That order allows no paging, hence two requests.
+        """
+        if not items or self._sends_leases:
+            return items
+        found = self._client.kv.range(
+            items[0].key,
+            range_end=items[-1].key + b"\0",
+            revision=revision,
+            keys_only=True,
+            sort_target=SortTarget.VALUE,
+        )
+        return sorted(found.items, key=lambda item: item.key)
+
+    @cached_property
+    def _sends_leases(self) -> bool:
+        try:
+            return self._client.maintenance.status().version.startswith(_RELEASES_WITH_LEASES)
+        except errors.PermissionDenied:  # only root may ask
+            return False
 
 
 def _range_of(selection: Selection) -> tuple[bytes, bytes]:
