@@ -14,7 +14,7 @@ from backstay.cli.output.diagnosis import as_text
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose_with
 from backstay.doctor.facts import Facts
-from backstay.doctor.vitals.ailments import find_ailments
+from backstay.doctor.vitals.ailments import Cause, find_ailments
 from backstay.doctor.vitals.counters import Counters, Reading, period_until, reading_of
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.log_events import EventKind, read_events
@@ -268,3 +268,13 @@ def test_with_several_hosts_a_host_can_accept_its_slow_disk() -> None:
     row = HostDiagnosis(host="cp3", vitals=members, accepted_codes=("slow-disk",), **sound)
     said = with_stalls(ClusterDiagnosis(hosts=(row,), **sound), lambda row, ailment: "")
     assert (said.cause, said.severity, said.hosts[0].accepted[0].code) == ("none", Severity.NOTE, "slow-disk")
+
+
+@pytest.mark.parametrize("waiting", [0, 2])
+def test_streamed_lists_are_heavy_only_if_they_are_slow(waiting: int) -> None:
+    """etcd 3.7 neither logs nor counts the slow calls of RangeStream."""
+    first, second, third = watched(Counters(syncs=90, sent_bytes=1_200_000_000, requests={"RangeStream": 30}))
+    period = replace(second.observation.period, open_requests={"RangeStream": waiting})
+    second = replace(second, observation=replace(second.observation, period=period))
+    causes = [ailment.cause for ailment in find_ailments((first, second, third))]
+    assert causes == ([Cause.REQUESTS] if waiting else [])

@@ -50,7 +50,8 @@ def with_reading(members: Sequence[Vitals], heartbeat: float = 0.1, **changes: o
 
 def calls(service: str, method: str, *, waiting: int = 0, code: str = "OK") -> tuple[Vitals, ...]:
     """In six seconds, cp2 has given 30 answers with this `code`."""
-    labels = f'grpc_method="{method}",grpc_service="{service}",grpc_type="unary"'
+    kind = "server_stream" if method == "RangeStream" else "unary"
+    labels = f'grpc_method="{method}",grpc_service="{service}",grpc_type="{kind}"'
     before, after = (
         Metrics(
             f'etcd_server_id{{server_id="2"}} 1\ngrpc_server_started_total{{{labels}}} {answered + waiting}\n'
@@ -64,6 +65,7 @@ def calls(service: str, method: str, *, waiting: int = 0, code: str = "OK") -> t
 
 
 ILL = {
+    "RangeStream requests take about 4 s": calls("etcdserverpb.KV", "RangeStream", waiting=20),
     "4 restarts in its log": logged(*lives(5, SIGNAL)),
     "5 restarts in all": logged(*lives(2, SIGNAL), restarts=5),
     "3 crashes": logged(*lives(4)),

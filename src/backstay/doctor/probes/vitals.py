@@ -230,7 +230,12 @@ def _is_delayed(member: Vitals) -> bool:
     if seen.period is not None and member.reading is not None:
         gain = seen.period.gain
         is_stuck = member.reading.pending_writes and not gain.syncs
-        if is_stuck or 4 * gain.syncs_over_100ms > gain.syncs or gain.slow_requests >= REPEATS or gain.failed_writes:
+        if (
+            is_stuck
+            or 4 * gain.syncs_over_100ms > gain.syncs
+            or seen.period.slow_requests >= REPEATS
+            or gain.failed_writes
+        ):
             return True
         if gain.failed_requests:
             return True

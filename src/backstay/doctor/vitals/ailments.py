@@ -158,8 +158,8 @@ def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> Ailment | None
 
     def is_heavy(period: Period) -> bool:
         gain, database = period.gain, member.reading.database_bytes if member.reading is not None else 0
-        too_much = max(_HEAVY_BYTES_PER_REQUEST * gain.slow_requests, _HEAVY_BYTES_PER_SECOND * period.seconds)
-        return gain.slow_requests >= _HEAVY_REQUESTS and gain.sent_bytes - (gain.snapshots + 1) * database >= too_much
+        too_much = max(_HEAVY_BYTES_PER_REQUEST * period.slow_requests, _HEAVY_BYTES_PER_SECOND * period.seconds)
+        return period.slow_requests >= _HEAVY_REQUESTS and gain.sent_bytes - (gain.snapshots + 1) * database >= too_much
 
     large = [event for event in delays_of(member, members, EventKind.SLOW_REQUEST, seconds=0) if event.detail]
     keys = Counter(event.detail for event in large)
@@ -169,7 +169,7 @@ def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> Ailment | None
     if (watched := member.observation.period) is not None and is_heavy(watched):
         heavy, course = [watched], Course.OBSERVED
     proofs = [
-        f"it sent {size_text(one.gain.sent_bytes)} {period_text(one)}, and {one.gain.slow_requests} requests were slow"
+        f"it sent {size_text(one.gain.sent_bytes)} {period_text(one)}, and {one.slow_requests} requests were slow"
         for one in heavy[-1:]
     ]
     if not proofs and not logged:

@@ -15,6 +15,10 @@ _DISCONNECTS = "etcd_network_disconnected_peers_total"
 _CALLS = "grpc_server_started_total"
 _ANSWERS = "grpc_server_handled_total"
 _QUICK_SERVICES = ("etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Auth")
+_STREAMED_LIST = "RangeStream"
+"""Kubernetes 1.37 lists with this method. etcd 3.7 neither logs its slow calls, nor counts them as slow."""
+_SLOW_SECONDS = 0.1
+"""etcd's own limit for a slow request."""
 _FAILURES = ("Unavailable", "DeadlineExceeded", "ResourceExhausted", "Internal", "DataLoss")
 """The other codes of gRPC mean that a client has hung up, or has asked for something wrong."""
 _DISTANT_SECONDS = 0.05
@@ -97,6 +101,17 @@ class Period:
         """Its length."""
         return self.end - self.start
 
+    @property
+    def slow_requests(self) -> int:
+        """Those that etcd has counted, and the streamed lists if these were slow on average."""
+        lists = self.gain.requests.get(_STREAMED_LIST, 0)
+        return self.gain.slow_requests + (lists if self.seconds_per_request(_STREAMED_LIST) >= _SLOW_SECONDS else 0)
+
+    def seconds_per_request(self, method: str) -> float:
+        """By Little's law, a request takes as long as etcd needs to answer as many as are open. 0 if none was open."""
+        waiting = self.open_requests.get(method, 0)
+        return self.seconds * waiting / self.gain.requests.get(method, waiting) if waiting else 0.0
+
 
 def period_until(reading: Reading, earlier: Reading | None) -> Period:
     """The period since the `earlier` reading, or since the start of the process if that reading is not of this process."""
@@ -167,7 +182,8 @@ def _by_method(metrics: Metrics, name: str, codes: tuple[str, ...] = ()) -> Coun
     counts = Counter[str]()
     for labels, count in metrics.samples(name):
         method = labels.get("grpc_method", "")
-        is_quick = labels.get("grpc_type") == "unary" and is_quick_method(labels.get("grpc_service", ""), method)
+        is_one_request = labels.get("grpc_type") == "unary" or method == _STREAMED_LIST
+        is_quick = is_one_request and is_quick_method(labels.get("grpc_service", ""), method)
         if count and is_quick and (not codes or labels.get("grpc_code") in codes):
             counts[method] += round(count)
     return counts

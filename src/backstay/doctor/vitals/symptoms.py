@@ -191,11 +191,8 @@ def slow_syncs(gain: Counters) -> str:
 
 
 def _slowest_method(period: Period) -> str:
-    """By Little's law, a request takes as long as etcd needs to answer as many as are open."""
     answered = period.gain.requests
-    seconds = {
-        method: period.seconds * count / answered.get(method, count) for method, count in period.open_requests.items()
-    }
+    seconds = {method: period.seconds_per_request(method) for method in period.open_requests}
     method = max(seconds, key=lambda method: seconds[method], default="")
     if not method or seconds[method] < STALL_SECONDS:
         return ""
