@@ -223,7 +223,7 @@ def test_a_store_that_is_not_known_is_not_guessed(workstation: Workstation, newe
     workstation.stop()
     workstation.type("backstay recover --yes --cluster mistyped", 2)
     workstation.type("backstay recover --yes --data-dir mistyped", errors.INSTALLATION_UNCLEAR.exit_status)
-    (saved,) = workstation.home.rglob("manual-starts/*")
+    (saved,) = workstation.home.rglob("manual-starts/*.json")
     saved.write_text("[")
     assert "as usual" in workstation.type("backstay doctor", 4)
     assert "as usual" in workstation.type("backstay recover --yes", errors.NO_ETCD_FOUND.exit_status)

@@ -44,6 +44,7 @@ class ManualEtcd(NamedTuple):
     etcd: Installation
     start: ManualStart
     configurations: frozenset[str] = frozenset()
+    saved_at: float = 0.0
 
     @property
     def data_directory(self) -> Path:
@@ -82,6 +83,15 @@ def running_etcds(host: Host) -> list[ManualEtcd]:
     return [one._replace(etcd=etcd) for one, etcd in zip(found, etcds, strict=True)]
 
 
+def hidden_etcds(host: Host) -> list[Process]:
+    """The etcds of which this process may read only the command line, although it is root or their user.
+
+    Linux hides the variables, the working directory and the files of a process that has more capabilities.
+    """
+    own = (one for one in _etcd_processes(host) if os.geteuid() in (0, one.uid))
+    return [process for process in own if not process.working_directory]
+
+
 def saved_etcds(state: Path) -> Iterator[ManualEtcd]:
     """The etcds of `save_start`, the one that was seen last first."""
     for path in _saved_files(state):
@@ -89,7 +99,7 @@ def saved_etcds(state: Path) -> Iterator[ManualEtcd]:
             fields = json.loads(read_small(path))
             start = ManualStart(**{name: fields[name] for name in ManualStart._fields})
             configurations = frozenset(filter(os.path.isfile, fields["configurations"]))
-            yield ManualEtcd(start.describe(), start, configurations)
+            yield ManualEtcd(start.describe(), start, configurations, path.stat().st_mtime)
         except (OSError, ValueError, LookupError, TypeError, AttributeError) as problem:
             _log.info("%s cannot be used: %r", path, problem)
 
@@ -125,10 +135,12 @@ def _saved_files(state: Path) -> list[Path]:
         return []
 
 
+def _etcd_processes(host: Host) -> Iterator[Process]:
+    return (process for process in host.processes() if process.name == "etcd" and process.runs("etcd"))
+
+
 def _read_processes(host: Host) -> Iterator[ManualEtcd]:
-    for process in host.processes():
-        if process.name != "etcd" or not process.runs("etcd"):
-            continue
+    for process in _etcd_processes(host):
         root = host.path(f"/proc/{process.pid}/root")
         try:
             if not os.path.lexists(root) or root.samefile(host.root):

@@ -11,14 +11,18 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.config.model import Cluster
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import fragment
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, share_an_endpoint
-from backstay.host import Host, LocalHost
+from backstay.host import Host, LocalHost, Process
 from backstay.host.accounts import ids_of
-from backstay.host.discovery import EtcdHost, Installation, discover
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
+from backstay.host.discovery.docker import first_process_of
 from backstay.host.discovery.systemd import SETTINGS_FILES
 from backstay.host.discovery.urls import EVERYWHERE, host_of, port_of, urls_of
-from backstay.host.manual import ManualEtcd, ManualHost, running_etcds, save_start, saved_etcds
+from backstay.host.last_backed_up import LastBackedUp, forget_backed_up, last_backed_up, save_backed_up
+from backstay.host.manual import ManualEtcd, ManualHost, hidden_etcds, running_etcds, save_start, saved_etcds
 from backstay.https.loopback import is_loopback
 from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import Access
@@ -26,6 +30,8 @@ from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import machine
 
 _log = logging.getLogger(__name__)
+
+_DATABASE = "member/snap/db"
 
 
 def remember_start(options: ConnectionOptions, environment: Mapping[str, str], configuration: str) -> bool:
@@ -36,11 +42,25 @@ def remember_start(options: ConnectionOptions, environment: Mapping[str, str], c
     state = machine.state_directory(environment)
     host = LocalHost(host_root(environment))
     urls = [str(endpoint) for endpoint in options.endpoints]
-    for found in _running(host):
-        if _listens_at(found.etcd, urls, host) and found.data_directory not in _installed(discover(host.root), host):
-            save_start(_with_configurations(found, saved_etcds(state), configuration), state)
-            return True
-    return False
+    running = [found for found in _running(host) if _listens_at(found.etcd, urls, host)]
+    hidden = [process for process in hidden_etcds(host) if _may_listen_at(process, urls, host)]
+    last = last_backed_up(state, configuration, urls)
+    if not (running or hidden or last):
+        return False
+    discovery = discover(host.root)
+    installed = _installed(discovery, host)
+    by_hand = next((found for found in running if found.data_directory not in installed), None)
+    supervised = _supervised_processes(discovery, host)
+    if by_hand is not None:
+        save_start(_with_configurations(by_hand, saved_etcds(state), configuration), state)
+    if by_hand is not None and by_hand.etcd.process not in supervised:
+        save_backed_up(state, configuration, urls, by_hand.data_directory)
+    elif any(_is_in_use(etcd.data_dir) for etcd in _installed_at(discovery, urls, host)):
+        if last is not None:
+            forget_backed_up(last)
+    elif hidden := [process for process in hidden if process.pid not in supervised]:
+        save_backed_up(state, configuration, urls, _directory_in_use(hidden, saved_etcds(state), urls, host))
+    return by_hand is not None
 
 
 def configuration_in_use(access: Access) -> str:
@@ -58,16 +78,18 @@ def host_for(
     cluster: str = "",
     endpoints: Sequence[str] = (),
     saves: bool = False,
+    only_examines: bool = False,
 ) -> LocalHost:
     """The host for `doctor` and `recover`: a `ManualHost` if they mean a single member that was started by hand.
 
     That is the one with `data_dir`, else the one at `endpoints` or at those of backstay.toml, else the only one. A caller that
-    will ask a person to stop it `saves` its command line. Raises `INSTALLATION_UNCLEAR` if several fit.
+    will ask a person to stop it `saves` its command line. Raises `INSTALLATION_UNCLEAR` if several fit, or if another etcd
+    was last backed up. A caller that `only_examines` gets the installed etcd if that may be meant too.
     """
     host = LocalHost(access.root)
     state = machine.state_directory(access.environment)
     known = _known(host, state)
-    if not known:
+    if not known and not os.path.exists(StateDirectory(state).manual_starts):
         return host
     discovery = discover(host.root)
     installed = _installed(discovery, host)
@@ -76,20 +98,32 @@ def host_for(
     file = configuration_in_use(access) if clusters else ""
     urls = endpoints or [url for one in clusters for url in one.endpoints]
     fitting = [one for one in known if one.data_directory not in installed and one.etcd.member_count == 1]
+    last = None
+    if data_dir is None and len(clusters) <= 1:
+        last = last_backed_up(state, file, urls or [url for etcd in discovery.found for url in etcd.client_urls])
+    if last is not None and any(one.data_directory == last.directory and one not in fitting for one in known):
+        last = None  # it has become an installation, or has other members
+    if last is not None and has_installation:
+        may_ask = bool(file) and not only_examines
+        last = last if _displaces_installation(last, discovery, host, is_named=bool(cluster), may_ask=may_ask) else None
     if data_dir is not None:
         fitting = [one for one in fitting if one.data_directory == data_dir.resolve()]
-        if not fitting and not has_installation and os.geteuid() != 0:
+        if known and not fitting and not has_installation and os.geteuid() != 0:
             raise errors.INSTALLATION_UNCLEAR.error(
                 f"`{data_dir}` is not the data directory of a single etcd that was started by hand",
                 why=f"the known directories: {', '.join(dict.fromkeys(str(one.data_directory) for one in known))}",
                 next_step="correct --data-dir, or leave it out",
             )
+    elif last is not None:
+        fitting = [one for one in fitting if _listens_at(one.etcd, last.endpoints, host)]
     elif has_installation and (os.geteuid() == 0 or not urls):
         return host  # somebody's experiment must not take the place of a control plane
     elif urls:
         fitting = [one for one in fitting if _listens_at(one.etcd, urls, host)]
     if endpoints or not file:
         fitting = [one for one in fitting if one.etcd.process] or fitting
+    if last is not None:
+        fitting = _with_last_first(fitting, last, installed)
     if not fitting:
         return host
     if cluster and (configuration := access.find_configuration()) is not None and configuration.clusters:
@@ -100,10 +134,11 @@ def host_for(
         fitting = _of_configuration(fitting, file)
     chosen = _only_one(fitting, file)
     if saves and chosen.etcd.process:
-        save_start(chosen, state)
+        save_start(_with_configurations(chosen, known, file) if last and not _is_saved(last, known) else chosen, state)
     others = (one.data_directory for one in known if not _is_same(one, chosen, file))
     neighbours = frozenset(filter(None, (*installed, *others)))
-    former = sorted({one.data_directory for one in known} - neighbours - {chosen.data_directory})
+    used = {*(one.data_directory for one in known), *([last.directory] if last and last.directory else [])}
+    former = sorted(used - neighbours - {chosen.data_directory})
     return ManualHost(host.root, _as_configured(chosen.etcd, clusters, host), state, neighbours, former)
 
 
@@ -180,6 +215,110 @@ def _installed(discovery: EtcdHost, host: Host) -> set[Path | None]:
     """The data directory of each installation; None for one on other hosts. A settings file alone starts no etcd."""
     settings = set(map(host.path, SETTINGS_FILES))
     return {etcd.data_dir and etcd.data_dir.resolve() for etcd in discovery.found if etcd.found_in not in settings}
+
+
+def _installed_at(discovery: EtcdHost, urls: Sequence[str], host: Host) -> list[Installation]:
+    directories = _installed(discovery, host) - {None}
+    local = (etcd for etcd in discovery.found if etcd.data_dir and etcd.data_dir.resolve() in directories)
+    return [etcd for etcd in local if _listens_at(etcd, urls, host)]
+
+
+def _supervised_processes(discovery: EtcdHost, host: Host) -> set[int | None]:
+    """Those of static pods, and of the units and containers that discovery has found."""
+    units = {etcd.unit for etcd in discovery.found if etcd.unit}
+    files = HostFiles(host.root)
+    in_docker = {first_process_of(files, etcd.container) for etcd in discovery.found if etcd.container}
+    return in_docker | {process.pid for process in host.processes() if process.static_pod or process.unit in units}
+
+
+def _is_in_use(directory: Path | None) -> bool:
+    return directory is not None and is_locked(directory / _DATABASE)
+
+
+def _may_listen_at(hidden: Process, urls: Sequence[str], host: Host) -> bool:
+    """Without the flag, a variable may have any address of this host."""
+    if listening := hidden.flag("listen-client-urls"):
+        ports = set(map(port_of, listening.split(",")))
+        urls = [url for url in urls if port_of(url) in ports]
+    return any(_leads_here(host_of(url), host) for url in urls)
+
+
+def _directory_in_use(
+    hidden: Sequence[Process], saved: Iterable[ManualEtcd], urls: Sequence[str], host: Host
+) -> Path | None:
+    """The data directory of the `hidden` etcd that answers at `urls`. Only the lock on a database proves it."""
+    earlier = [one.data_directory for one in saved if _listens_at(one.etcd, urls, host)]
+    typed = [Path(named).resolve() for one in hidden if (named := one.flag("data-dir") or "").startswith("/")]
+    in_use = {directory for directory in (*earlier, *typed) if _is_in_use(directory)}
+    return in_use.pop() if len(in_use) == 1 else None
+
+
+def _displaces_installation(
+    last: LastBackedUp, discovery: EtcdHost, host: Host, *, is_named: bool, may_ask: bool
+) -> bool:
+    """Whether the etcd that was `last` backed up is meant instead of an installed one.
+
+    If both may be meant, it raises `INSTALLATION_UNCLEAR` for a caller that `may_ask`.
+    """
+    if _is_unused_since(last.since, discovery, host):
+        return True
+    rivals = _installed_at(discovery, last.endpoints, host)
+    if rivals and may_ask:
+        raise _two_etcds(last, rivals[0])
+    return is_named and not rivals
+
+
+def _is_saved(last: LastBackedUp, known: Iterable[ManualEtcd]) -> bool:
+    return any(one.data_directory == last.directory and not one.etcd.process for one in known)
+
+
+def _with_last_first(
+    fitting: Sequence[ManualEtcd], last: LastBackedUp, installed: set[Path | None]
+) -> list[ManualEtcd]:
+    """Puts first those that run, were `last` backed up, or were seen since. Raises `INSTALLATION_UNCLEAR` if all are older."""
+
+    def is_current(one: ManualEtcd) -> bool:
+        return bool(one.etcd.process) or one.data_directory == last.directory or one.saved_at > last.since
+
+    older = [*(one.data_directory for one in fitting), *filter(None, installed)]
+    if older and not any(map(is_current, fitting)):
+        raise _start_unknown(last, older)
+    return sorted(fitting, key=lambda one: not is_current(one))
+
+
+def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
+    """Whether the installations are only left over, such as the unit of a package. etcd writes its database at each start."""
+    from backstay.cluster.api_server import read_api_server  # slow to import, and no backup needs it
+
+    if discovery.findings or discovery.server or discovery.k0s or discovery.static_pods:
+        return False
+    try:
+        if read_api_server(discovery, HostFiles(host.root)) is not None:
+            return False
+        databases = [directory / _DATABASE for directory in _installed(discovery, host) if directory is not None]
+        return not any(is_locked(one) or one.stat().st_mtime >= since for one in databases if one.exists())
+    except (OSError, ValueError):
+        return False
+
+
+def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayError:
+    choices = (fragment("--data-dir {}", directory) for directory in (installed.data_dir, last.directory) if directory)
+    return errors.INSTALLATION_UNCLEAR.error(
+        f"the etcd that was last backed up at {last.endpoints[0]} is not the installed one",
+        why=f"it was started by hand, with its data in {last.directory or 'an unknown directory'}; the {installed} has its "
+        f"data in {installed.data_dir}",
+        next_step="choose one: " + " or ".join(choices),
+    )
+
+
+def _start_unknown(last: LastBackedUp, others: Sequence[Path]) -> errors.BackstayError:
+    place = f"has its data in {last.directory}" if last.directory else "has its data in an unknown directory"
+    return errors.INSTALLATION_UNCLEAR.error(
+        f"the etcd that was last backed up {place}, and it is unknown how it is started",
+        why=f"the backup was not allowed to read its settings. The known directories may be older: {', '.join(map(str, others))}",
+        next_step="start it as usual. If it fails, rename its directory, and start it with an empty one. Then run the same "
+        f"command again. To use another directory, add {fragment('--data-dir {}', others[0])}",
+    )
 
 
 def _has_installation(discovery: EtcdHost, host: Host) -> bool:

@@ -52,7 +52,7 @@ T = TypeVar("T")
 def host_to_examine(connection: ConnectionSettings, environment: Mapping[str, str]) -> LocalHost:
     """As `host_for`, but within a deadline: the checks report a file system that hangs."""
     access = Access.from_arguments((), environment)
-    find = partial(host_for, access, endpoints=connection.endpoints or ())
+    find = partial(host_for, access, endpoints=connection.endpoints or (), only_examines=True)
     try:
         host = Probe("etcd's process", find, monotonic() + PROGRAM_SECONDS, NO_COMMAND).result_or_error()
     except errors.InstallationUnclear as problem:
