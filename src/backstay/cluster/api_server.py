@@ -9,7 +9,7 @@ import re
 
 from backstay.cluster.certificates.inspect import CertificatePaths, read
 from backstay.host.control_plane import API_SERVER
-from backstay.host.discovery import EtcdHost, HostFiles, Installation, static_pod, systemd, systemd_unit
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, docker, static_pod, systemd, systemd_unit
 from backstay.host.discovery.etcd_flags import hosts_of_cluster
 from backstay.host.discovery.urls import host_of, port_of
 from backstay.https.loopback import is_loopback
@@ -21,8 +21,11 @@ def read_api_server(found: EtcdHost, files: HostFiles) -> Installation | None:
     """The API server's settings for etcd; None if the host has no API server. Raises `OSError` and `ValueError`."""
     for pod in found.pods_running(API_SERVER):
         return static_pod.read_api_server(files, files.host_path(pod.path))
-    unit = systemd_unit.find_unit(files, UNIT)
-    return systemd.read_api_server_unit(files, unit) if unit else None
+    if unit := systemd_unit.find_unit(files, UNIT):
+        return systemd.read_api_server_unit(files, unit)
+    if server := docker.find_program(files, API_SERVER):
+        return static_pod.describe_api_server(files, server.path, server.arguments, server.container.on_host)
+    return None
 
 
 def trusts(api_server: Installation, etcd: Installation) -> bool | None:

@@ -96,7 +96,7 @@ LAYOUTS: Mapping[str, CompanionLayout] = {
     "microk8s": CompanionLayout((PKI,), {"/var/snap/microk8s": _DIRECTORY}),
     "etcd": CompanionLayout((CONFIGURATION,), _UNITS),
 }
-"""The layouts by name. `etcd` is any other etcd: a unit or a container, and a control plane that runs as units beside it."""
+"""The layouts by name. `etcd` is any other etcd: a unit or a container, and a control plane that runs in the same way beside it."""
 
 SERVICE_ACCOUNT_KEYS = ("/sa.key", "/service.key", "/serviceaccount.key")
 

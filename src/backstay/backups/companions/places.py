@@ -31,6 +31,7 @@ from backstay.host.discovery import (
     HostFiles,
     Installation,
     InstallationKind,
+    docker,
     k0s_snap,
     k3s_rke2,
     microk8s,
@@ -225,7 +226,7 @@ _FINDERS: Mapping[str, Callable[[HostFiles, EtcdHost], Iterator[Place]]] = {
 
 
 def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
-    """The files that the flags of the static pods name, and those of the control plane's units."""
+    """The files that the flags of the static pods name, and those of the control plane's units and containers."""
     for manifest in files.names(files.host_path(found.manifests), "[!.]*"):
         try:
             for container in read_pod(files.read(manifest)).containers:
@@ -237,6 +238,8 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
     for program in CONTROL_PLANE:
         if program != "etcd":
             yield from _of_unit(files, program)
+            if found_in := docker.find_program(files, program):
+                yield from _of_flags(files, program, found_in.arguments, found_in.container.on_host)
 
 
 def _of_mounts(files: HostFiles, found: EtcdHost) -> Iterator[Place]:

@@ -8,11 +8,12 @@ Without an identity, the contents of the backup cannot be checked.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from backstay.backups.companions.paths import ENCRYPTION, LAYOUTS, PKI, TOKEN
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import advice
 from backstay.formats import mvcc
 from backstay.formats.assessment import Answer
 from backstay.formats.encryption_metadata import KEY_PREFIX, name_of
@@ -48,16 +49,16 @@ KIT_PKI_MISSING = declare(
     Severity.WARNING,
     "The backup does not contain the certificate authorities of the cluster. If they are lost with the hosts, every certificate "
     "and kubeconfig must be created again.",
-    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help-all` lists the other supported "
-    "distributions",
+    "on a control-plane node, make a backup with --with-companions and the kind of its installation; `backstay backup --help-all` "
+    "lists the kinds",
 )
 KIT_ENCRYPTION_MISSING = declare(
     "kit-encryption-missing",
     Severity.ERROR,
     "The backup contains values that the API server has encrypted, but not the EncryptionConfiguration with the keys. If the keys "
     "are lost with the hosts, nobody can read these values.",
-    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help-all` lists the other supported "
-    "distributions. Or keep a copy of the EncryptionConfiguration in another safe place",
+    "keep a copy of the EncryptionConfiguration in another safe place; or, on a control-plane node, make a backup with "
+    "--with-companions and the kind of its installation. `backstay backup --help-all` lists the kinds",
 )
 KIT_STORE_KEY = declare(
     "kit-store-key",
@@ -117,6 +118,8 @@ class Kit:
     companions: Listing | None
     providers: frozenset[str] | None
     missing_copies: tuple[str, ...] | None
+    host_layout: str | None = None
+    """The kind of installation for --with-companions that fits this host."""
 
     @property
     def release(self) -> str:
@@ -166,7 +169,13 @@ def judge(kit: Kit, *, now: datetime, within: timedelta = PROVEN_WITHIN) -> tupl
         found.append(KIT_COPIES_FEW.at(kit.point.cluster, "; ".join(kit.missing_copies)))
     if kit.facts is None:
         return (*found, KIT_SEALED.at(kit.point.id, "none of the given private keys can decrypt the backup"))
-    return (*found, *_judge_contents(kit))
+    return (*found, *(_with_layout(finding, kit.host_layout) for finding in _judge_contents(kit)))
+
+
+def _with_layout(finding: Finding, layout: str | None) -> Finding:
+    if layout is None or finding.code not in (KIT_PKI_MISSING.code, KIT_ENCRYPTION_MISSING.code):
+        return finding
+    return replace(finding, remedy=advice("{}. This host's is `{}`", finding.remedy, layout))
 
 
 def second_key_findings(backup: str, companions: Listing | None) -> list[Finding]:

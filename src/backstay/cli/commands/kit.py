@@ -9,6 +9,7 @@ import click
 from backstay import errors
 from backstay.backups.assessment.findings import describe
 from backstay.backups.assessment.last_report import read_reports, warnings_about
+from backstay.backups.companions.places import layout_of
 from backstay.backups.companions.recovery_kit import PROVEN_WITHIN, Kit, encryption_providers, judge, slots_of_epoch
 from backstay.cli.commands.recipient import proven_plain
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
@@ -20,6 +21,7 @@ from backstay.config.objectives import Promise, promise_of
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.formats.assessment import Answer
+from backstay.host.discovery import HostFiles, discover
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 from backstay.repository.points.companions import companions_of
@@ -68,6 +70,7 @@ def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) 
             None if reader is None else companions_of(reader),
             None if reader is None else encryption_providers(reader, progress),
             None if promise is None else promise.missing,
+            layout_of(HostFiles(call.access.root), discover(call.access.root)),
         )
     details = read_reports(call.access.state_directory, point.cluster).get(point.id)
     findings = warnings_about(point.cluster, point.assessment, details)

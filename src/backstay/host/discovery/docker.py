@@ -1,4 +1,5 @@
 """Finds an etcd in a docker container that has no unit and no manifest, because a person, compose or RKE has started it.
+Also finds the programs of Kubernetes that run in this way.
 
 Docker keeps the settings of each container in /var/lib/docker/containers/ID/config.v2.json, which can be read while docker is down.
 """
@@ -8,8 +9,9 @@ from __future__ import annotations
 import contextlib
 import json
 import posixpath
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from backstay.host.discovery import etcd_flags, systemd, systemd_unit
 from backstay.host.discovery.container_network import seen_from_host
@@ -32,6 +34,15 @@ _OF_CLUSTER_NODES = {"io.x-k8s.kind.role": "control-plane", "created_by.minikube
 """The labels of kind and of minikube."""
 
 
+class ProgramContainer(NamedTuple):
+    """`path` is docker's file about the container. `stop_problem` says why it would be gone after a stop."""
+
+    path: str
+    container: Container
+    arguments: Sequence[str]
+    stop_problem: str
+
+
 def containers_of_etcd(files: HostFiles) -> list[str]:
     """The settings files of the containers that run etcd."""
     return [path for path in _settings_files(files) if _runs_etcd(files, path)]
@@ -43,7 +54,7 @@ def cluster_node(files: HostFiles) -> str:
     for settings in (_read_if_present(files, path) for path in _settings_files(files)):
         labels = mapping_of(mapping_of(settings.get("Config")).get("Labels"))
         is_node = any(labels.get(name) == value for name, value in _OF_CLUSTER_NODES.items())
-        if is_node and mapping_of(settings.get("State")).get("Running"):
+        if is_node and _is_running(settings):
             names.append(str(settings.get("Name", "")).lstrip("/"))
     return min(names, default="")  # minikube's workers have the name of its control plane, and a suffix
 
@@ -71,21 +82,43 @@ def find_container(files: HostFiles, name: str) -> Installation | None:
 
 def first_process_of(files: HostFiles, name: str) -> int | None:
     """The id that docker has recorded for the first process of the container with this name; None unless that runs."""
-    for path in containers_of_etcd(files):
-        with contextlib.suppress(OSError, ValueError):
-            settings = _read(files, path)
-            state = mapping_of(settings.get("State"))
-            if _container(files, settings).name.lower() == name.lower() and state.get("Running"):
-                pid = state.get("Pid")
-                return pid if isinstance(pid, int) else None
+    for settings in (_read_if_present(files, path) for path in _settings_files(files)):
+        if _container(files, settings).name.lower() == name.lower() and _is_running(settings):
+            pid = mapping_of(settings.get("State")).get("Pid")
+            return pid if isinstance(pid, int) else None
     return None
+
+
+def find_program(files: HostFiles, program: str) -> ProgramContainer | None:
+    """The container that runs a program of Kubernetes. A stopped one counts only with the program's name, as RKE gives it.
+
+    Other stopped containers may be left from an upgrade, and must not be started.
+    """
+    found = []
+    for path in _settings_files(files):
+        settings = _read_if_present(files, path)
+        container = _container(files, settings)
+        is_current = _is_running(settings) or container.name == program
+        with contextlib.suppress(ValueError):
+            if is_current and not container.name.startswith(_OF_KUBELET) and (words := container.arguments_of(program)):
+                removal = _why_removed(settings, _creation_settings(files, path))
+                found.append((not _is_running(settings), ProgramContainer(path, container, words, removal)))
+    return min(found, key=lambda ranked: ranked[0])[1] if found else None
+
+
+def _is_running(settings: Mapping[str, object]) -> bool:
+    return bool(mapping_of(settings.get("State")).get("Running"))
+
+
+def _creation_settings(files: HostFiles, host_path: str) -> Mapping[str, object]:
+    return _read_if_present(files, f"{posixpath.dirname(host_path)}/hostconfig.json")
 
 
 def read_container(files: HostFiles, host_path: str) -> Installation:
     """The etcd of a container. Raises `OSError`, and `ValueError` if its settings cannot be understood."""
     settings = _read(files, host_path)
     container = _container(files, settings)
-    created = _read_if_present(files, f"{posixpath.dirname(host_path)}/hostconfig.json")
+    created = _creation_settings(files, host_path)
     options = mapping_of(settings.get("Config"))
     source = _compose_file(files, mapping_of(options.get("Labels"))) or host_path
     service = systemd_unit.UnitService([source], "", container.variables, str(options.get("WorkingDir") or "/"))
@@ -115,13 +148,19 @@ def read_container(files: HostFiles, host_path: str) -> Installation:
     return seen_from_host(etcd, mapping_of(created.get("PortBindings")), networks)
 
 
-def _stop_problem(
-    files: HostFiles, settings: Mapping[str, object], created: Mapping[str, object], etcd: Installation
-) -> str:
+def _why_removed(settings: Mapping[str, object], created: Mapping[str, object]) -> str:
     if created.get("AutoRemove"):
         return "docker deletes this container when it stops (--rm)"
     if _OF_SWARM in mapping_of(mapping_of(settings.get("Config")).get("Labels")):
         return "swarm replaces this container when it stops"
+    return ""
+
+
+def _stop_problem(
+    files: HostFiles, settings: Mapping[str, object], created: Mapping[str, object], etcd: Installation
+) -> str:
+    if removal := _why_removed(settings, created):
+        return removal
     for mount in map(mapping_of, mapping_of(settings.get("MountPoints")).values()):
         source = _source(files, mount)
         if mount.get("Type") == "volume" and etcd.data_dir and etcd.data_dir.is_relative_to(files.path(source)):

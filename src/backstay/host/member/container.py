@@ -9,6 +9,7 @@ from pathlib import Path
 from backstay.errors.unknown import Maybe, Unknown
 from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.host import Process
+from backstay.host.control_plane import ETCD
 from backstay.host.discovery import HostFiles, Installation, docker
 from backstay.host.docker import is_container_running, run_docker
 from backstay.host.member import hold_file
@@ -37,6 +38,12 @@ class ContainerMember(HostMember):
         state = is_container_running(self.host, self.name)
         if isinstance(state, Unknown):
             return state
+        if self.program != ETCD:
+            found = docker.find_program(HostFiles(self.host.root), self.program)
+            if found is None or not found.stop_problem:
+                return ()
+            remedy = f"stop the container {self.name} yourself, and create it again after the recovery"
+            return (Obstacle(why=found.stop_problem, remedy=remedy),)
         etcd = self._installation()
         return tuple(_missing_files(etcd)) if etcd is not None and state else ()
 
@@ -45,10 +52,12 @@ class ContainerMember(HostMember):
         run_docker(self.host, "stop", self.name)
 
     def hold(self) -> None:
-        hold_file.create(Path(self.data_directories[-1]), self.disk)
+        if self.program == ETCD:
+            hold_file.create(Path(self.data_directories[-1]), self.disk)
 
     def release(self) -> None:
-        hold_file.remove(Path(self.data_directories[-1]), self.disk)
+        if self.program == ETCD:
+            hold_file.remove(Path(self.data_directories[-1]), self.disk)
 
     def start(self) -> None:
         self.release()
@@ -70,6 +79,8 @@ class ContainerMember(HostMember):
             return False
         if process.container_root and process.pid == docker.first_process_of(HostFiles(self.host.root), self.name):
             return True
+        if self.program != ETCD and is_container_running(self.host, self.name) is False:
+            return False
         return unknown_owner(process, f"it may run in the container {self.name}")
 
     def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:

@@ -12,7 +12,16 @@ from backstay.errors.suggest import NO_COMMAND
 from backstay.errors.unknown import Unknown
 from backstay.host import Host, UnitState
 from backstay.host.control_plane import API_SERVER, ETCD, STOP_ORDER, Component, Supervisor
-from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover, systemd, systemd_unit
+from backstay.host.discovery import (
+    EtcdHost,
+    HostFiles,
+    Installation,
+    InstallationKind,
+    discover,
+    docker,
+    systemd,
+    systemd_unit,
+)
 from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.discovery.kubelet import USUAL_DIRECTORY
 from backstay.host.logs import Log, parse_log
@@ -62,7 +71,7 @@ class Members:
         if component.supervisor is Supervisor.STATIC_POD:
             return self.static_pod(component.name, Path(component.place), component.data_directories)
         if component.supervisor is Supervisor.CONTAINER:
-            return self.container(component.place, component.data_directories)
+            return self.container(component.place, component.data_directories, component.name)
         if component.supervisor is Supervisor.STATEFULSET:
             return self._pod(component.data_directories)
         if component.supervisor is Supervisor.PERSON:
@@ -93,10 +102,15 @@ class Members:
             unit=unit,
         )
 
-    def container(self, name: str, data_directories: tuple[str, ...] = ()) -> ContainerMember:
-        """The etcd in docker's container `name`."""
+    def container(self, name: str, data_directories: tuple[str, ...] = (), program: str = ETCD) -> ContainerMember:
+        """docker's container `name`."""
         return ContainerMember(
-            host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories, name=name
+            host=self._host,
+            disk=self._disk,
+            clock=self._clock,
+            program=program,
+            data_directories=data_directories,
+            name=name,
         )
 
     def unmanaged(self, data_directories: tuple[str, ...]) -> UnmanagedMember:
@@ -168,7 +182,7 @@ def find_components(
             component = _component(host, name, etcd.manifest, etcd.unit or systemd.UNIT, data_directories_of(etcd))
         else:
             manifest = next((pod.path for pod in discovery.pods_running(name)), None)
-            component = _component(host, name, manifest, f"{name}.service", ())
+            component = _component(host, name, manifest, f"{name}.service", ()) or _in_docker(host, name)
         if component is not None:
             may_be_running = Members(host).of_component(component).is_running() is not False
             components.append(replace(component, was_running=may_be_running))
@@ -200,6 +214,13 @@ def _component(
             name=name, supervisor=Supervisor.UNIT, place=unit, was_running=False, data_directories=directories
         )
     return None
+
+
+def _in_docker(host: Host, name: str) -> Component | None:
+    found = docker.find_program(HostFiles(host.root), name)
+    if found is None:
+        return None
+    return Component(name=name, supervisor=Supervisor.CONTAINER, place=found.container.name, was_running=False)
 
 
 def _has_unit(host: Host, unit: str) -> bool:

@@ -464,7 +464,12 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
             Routine(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
         )
     has_api_server = any(component.name == API_SERVER for component in facts.components)
-    if is_by_hand and facts.source.kubernetes_prefix and not has_api_server:
+    if facts.source.kubernetes_prefix and facts.other_api_servers:
+        notices.append(
+            f"backstay does not stop the kube-apiserver that runs on this host (process {facts.other_api_servers[0]}): if it "
+            "uses this etcd, stop it first, like all API servers elsewhere, and restart them afterwards"
+        )
+    elif is_by_hand and facts.source.kubernetes_prefix and not has_api_server:
         notices.append(
             "this host runs no API server: stop all API servers elsewhere first, and restart them afterwards"
         )

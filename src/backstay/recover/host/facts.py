@@ -34,6 +34,8 @@ from backstay.host.discovery import (
     Installation,
     InstallationKind,
     discover,
+    docker,
+    etcd_flags,
     k0s_snap,
 )
 from backstay.host.discovery.static_pod import read_flags
@@ -82,6 +84,8 @@ class HostFacts:
     warnings: tuple[str, ...] = ()
     """The reasons to doubt that the control plane starts again."""
     has_database: bool = True
+    other_api_servers: tuple[int, ...] = ()
+    """The processes of kube-apiserver, if that is not among the `components`."""
 
     @property
     def cluster_name(self) -> str:
@@ -172,6 +176,7 @@ def gather_host(
         aside=stopped.aside if stopped is not None else None,
         warnings=warnings,
         has_database=os.path.exists(data_directory / "member" / "snap" / "db"),
+        other_api_servers=() if api_server_port else tuple(one.pid for one in host.processes() if one.runs(API_SERVER)),
     )
 
 
@@ -260,6 +265,8 @@ def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tupl
     flags = {}
     if component.supervisor is Supervisor.K0S and (controller := k0s_snap.find_controller(files)) is not None:
         flags = dict(k0s_snap.api_server_flags(files, controller))
+    if component.supervisor is Supervisor.CONTAINER and (server := docker.find_program(files, API_SERVER)) is not None:
+        flags = dict(etcd_flags.of_words(server.arguments))
     if component.supervisor is Supervisor.STATIC_POD:
         try:
             flags = dict(read_flags(files, files.host_path(Path(component.place)), API_SERVER))

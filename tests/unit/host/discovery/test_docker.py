@@ -8,8 +8,13 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.host.discovery import InstallationKind, discover
+from backstay.backups.companions.places import layout_of, places_of
+from backstay.cluster.api_server import serves_kubernetes
+from backstay.host import LocalHost
+from backstay.host.discovery import HostFiles, InstallationKind, discover
+from backstay.host.member.find import find_components
 from backstay.recover.host.eligibility import choose_etcd, refuse_unmounted
+from backstay.recover.host.facts import find_api_server
 from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import ConnectionSettings
 
@@ -124,3 +129,28 @@ def test_a_container_of_dockers_snap_is_found(tmp_path: Path) -> None:
     found = discover(tmp_path).chosen
     assert found is not None
     assert found.container == "etcd"
+
+
+def rke_host(root: Path, servers: str = "https://127.0.0.1:2379") -> None:
+    container(root, "/etcd", "rancher/mirrored-coreos-etcd:v3.5.9", words=("etcd", "--data-dir=/etcd-data"))
+    flags = (f"--etcd-servers={servers}", "--secure-port=7443", "--client-ca-file=/etcd-data/kube-ca.pem")
+    for name in ("/kube-apiserver", "/old-kube-apiserver"):
+        container(root, name, "rancher/hyperkube", words=("/opt/rke-tools/entrypoint.sh", "kube-apiserver", *flags))
+    container(root, "/k8s_kube-scheduler_1", "kube-scheduler", words=("kube-scheduler", "--v=2"))
+
+
+def test_an_api_server_in_docker_stops_and_starts_with_its_etcd(tmp_path: Path) -> None:
+    rke_host(tmp_path)
+    found, files = discover(tmp_path), HostFiles(tmp_path)
+    assert serves_kubernetes(found.chosen, found, files)
+    components = find_components(LocalHost(tmp_path), found, found.chosen)
+    assert list(map(str, components)) == ["kube-apiserver (container kube-apiserver)", "etcd (container etcd)"]
+    assert find_api_server(files, components)[0] == 7443
+    assert layout_of(files, found) == "etcd"
+    assert "/var/lib/etcd/kube-ca.pem" in {place.pattern for place in places_of("etcd", files, found)}
+
+
+def test_an_api_server_in_docker_that_uses_another_etcd_is_left_alone(tmp_path: Path) -> None:
+    rke_host(tmp_path, "https://10.0.0.9:2379")
+    found = discover(tmp_path)
+    assert not serves_kubernetes(found.chosen, found, HostFiles(tmp_path))
