@@ -349,3 +349,23 @@ def test_a_suspicion_stops_no_recovery_and_the_report_says_what_a_recovery_has_d
         host.run("report", "-o", "json")
         recoveries = [event for event in json.loads(host.out)[0]["events"] if event["kind"] == "recovery"]
         assert [event["restored_time"] is not None for event in recoveries] == [False, True]
+
+
+def test_the_copy_of_a_kubeadm_upgrade_is_a_source(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        plane.wait_ready()
+        written = write(plane, "early", 20)
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        backup = plane.root / "etc/kubernetes/tmp/kubeadm-backup-etcd-2027-01-02-10-00-00"
+        backup.mkdir(parents=True)
+        (plane.root / "var/lib/etcd").rename(backup / "etcd")
+        plane.kubelet.go_on()
+        plane.wait_ready()  # without data
+
+        assert host.run("recover", "--yes") == 0, host.err
+        assert backup.name in host.out
+        assert served(plane) == written

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from backstay.durable.state_directory import POD_UPLOADS
 from backstay.errors.suggest import Command, fragment, options
 
 
@@ -24,5 +25,6 @@ class SourceOptions:
         return fragment("--from {}{}{}", self.text, at, Command(" --roll-forward" if self.rolls_forward else ""))
 
     def on(self, host: str) -> Command:
-        """As a person types them together with --hosts."""
-        return replace(self, text=f"{host}:{self.text}").typed
+        """As a person types them together with --hosts. A pod's copy of the administrator's file has the name of that file."""
+        _, is_uploaded, original = self.text.partition(POD_UPLOADS)
+        return replace(self, text=original if is_uploaded else f"{host}:{self.text}").typed

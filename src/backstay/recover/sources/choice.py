@@ -175,7 +175,12 @@ def find_best(
 
 
 def choose(
-    comparison: SourceComparison, reading: Reading, *, is_named: bool, elsewhere: OtherHostSources
+    comparison: SourceComparison,
+    reading: Reading,
+    *,
+    is_named: bool,
+    elsewhere: OtherHostSources,
+    command_for: CommandFor,
 ) -> SourceChoice:
     """The choice of `reading`. Raises the errors of verifying it."""
     reader, own = comparison.reader, comparison.member.files
@@ -199,9 +204,9 @@ def choose(
     notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
     notices += _fates(comparison, reading.candidate, released=(*continued, *given_up))
     comparison.add_last_states(usual)
-    notices += _last_states(comparison, reading.state)
+    notices += _last_states(comparison, reading.state, command_for)
     if is_named and files is None and own is not None and has_log and reading.unread is None:
-        row, notice = _preview(comparison, own, reading, row)
+        row, notice = _preview(comparison, own, reading, row, command_for)
         notices.insert(0, notice)
     backups = [one for one in reader.candidates if one in comparison.states and one.files is None]
     newest = next((backup for backup in backups if backup not in comparison.left_out), None)
@@ -389,13 +394,13 @@ def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection
             yield f"no later backup was compared with {backup.name}; {fate}"
 
 
-def _last_states(comparison: SourceComparison, chosen: KnownState) -> Iterator[str]:
+def _last_states(comparison: SourceComparison, chosen: KnownState, command_for: CommandFor) -> Iterator[str]:
     """The offer of each state just before a mass deletion, once: several repositories and their archives may have it."""
     states = reversed(comparison.states.items())
     by_revision = {state.fingerprint.revision: one for one, state in states if one.is_before_deletion}
     for revision, before in by_revision.items():
         if revision != chosen.fingerprint.revision:
-            command = command_on_this_host(options_of(comparison, before))
+            command = command_for(options_of(comparison, before))
             yield f"many keys were deleted after revision {revision}; to get that state instead, run `{command}`"
 
 
@@ -405,7 +410,9 @@ def _why_foreign(member: LocalMember, reading: Reading) -> str:
     return "" if reading.local.is_within(member.files) else member.why_foreign(reading.store)
 
 
-def _preview(comparison: SourceComparison, own: MemberFiles, reading: Reading, row: SourceRow) -> tuple[SourceRow, str]:
+def _preview(
+    comparison: SourceComparison, own: MemberFiles, reading: Reading, row: SourceRow, command_for: CommandFor
+) -> tuple[SourceRow, str]:
     """The row with the loss that the member's log shows, and the line about rolling forward."""
     reader, backup = comparison.reader, reading.candidate.backup or reading.candidate
     if backup.files is not None:
@@ -429,7 +436,7 @@ def _preview(comparison: SourceComparison, own: MemberFiles, reading: Reading, r
         row = replace(row, lost_revisions=added, lost_seconds=_seconds(row, last_write(own)) if added else 0)
     if not added:
         return row, Routine(f"rolling forward would add nothing: the log of {own.directory} has no later write")
-    command = suggest(OWN, "sudo backstay recover {} --roll-forward", backup.options.typed)
+    command = command_for(replace(backup.options, rolls_forward=True))
     return row, (
         f"rolling forward would add {counted(added, 'revision')} from the log of {own.directory}, up to revision "
         f"{rolled.revision}; to keep these writes, run `{command}` instead"

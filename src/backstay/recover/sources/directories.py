@@ -8,6 +8,7 @@ from pathlib import Path
 
 from backstay.durable import is_temporary
 from backstay.history.fingerprint import file_digest
+from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.recover.bootstrap.old_cluster import stored_in
@@ -19,19 +20,21 @@ _UNFINISHED = ("recover-", ".quarantine")
 _REJECTED = ".recovered-"
 _KEPT = ".before-recover-"
 """Parts of the names that `data_dir_swap` gives to directories."""
+_KUBEADM_TEMPORARY = "/etc/kubernetes/tmp"
+_KUBEADM_BACKUP = "kubeadm-backup-etcd-"
 
 
 def find_directories(
-    own: MemberFiles, taken: Collection[Path], silent: Sequence[Mount], former: Sequence[Path] = ()
+    own: MemberFiles, taken: Collection[Path], silent: Sequence[Mount], elsewhere: Sequence[Path] = ()
 ) -> Iterator[Candidate]:
-    """The member's directory if it has any data, then the data directories beside it and inside it, and its `former` ones.
+    """The member's directory if it has any data, then the data directories beside it and inside it, and those `elsewhere`.
 
     Those that are `taken` by other etcds, and those on `silent` mounts, are left out.
     """
     if own.database.exists() or last_write(own) is not None:
         yield of_directory(own)
     nearby = (*_directories(own.directory.parent, silent), *_directories(own.directory, silent))
-    for directory in dict.fromkeys((*nearby, *former)):
+    for directory in dict.fromkeys((*nearby, *elsewhere)):
         if directory in (own.directory, own.member, *taken) or _is_unfinished(directory) or is_below(directory, silent):
             continue
         files = MemberFiles.of(directory, _log_of(directory, own))
@@ -39,6 +42,13 @@ def find_directories(
             # A directory that is locked belongs to another etcd of this host.
             if files.database.parent.is_dir() and not is_locked(files.database):
                 yield of_directory(files, "its recovery was rolled back" if _REJECTED in directory.name else "")
+
+
+def kubeadm_backups(host: Host, silent: Sequence[Mount]) -> list[Path]:
+    """The copies of the data directory that `kubeadm upgrade` has left, the newest first."""
+    made = (one for one in _directories(host.path(_KUBEADM_TEMPORARY), silent) if one.name.startswith(_KUBEADM_BACKUP))
+    # kubeadm copies with `cp -r`, so the copy has the name of the data directory.
+    return [copy for backup in sorted(made, reverse=True) for copy in _directories(backup, silent)]
 
 
 def of_directory(files: MemberFiles, problem: str = "") -> Candidate:
@@ -78,6 +88,8 @@ def _log_of(directory: Path, own: MemberFiles) -> Path | None:
 
 
 def _directories(parent: Path, silent: Sequence[Mount]) -> list[Path]:
+    if is_below(parent, silent):
+        return []
     try:
         entries = (entry for entry in parent.iterdir() if not is_below(entry, silent))
         return sorted(entry for entry in entries if entry.is_dir() and not entry.is_symlink())

@@ -58,7 +58,7 @@ from backstay.recover.sources.choice import (
     find_best,
 )
 from backstay.recover.sources.comparison import SourceComparison
-from backstay.recover.sources.directories import find_directories
+from backstay.recover.sources.directories import find_directories, kubeadm_backups
 from backstay.recover.sources.member import LocalMember, local_member
 from backstay.recover.sources.plain_companions import refuse_new_host
 from backstay.recover.sources.reader import Reader, Reading, caught
@@ -277,7 +277,13 @@ class SourceChooser(Closing):
         return (
             reader,
             reading,
-            choose(comparison, reading, is_named=named is not None, elsewhere=self._request.elsewhere),
+            choose(
+                comparison,
+                reading,
+                is_named=named is not None,
+                elsewhere=self._request.elsewhere,
+                command_for=self._request.command_for,
+            ),
         )
 
     def _gather(
@@ -299,6 +305,8 @@ class SourceChooser(Closing):
         named = self._found(urls, skip_hash_check=skip_hash_check)
         taken = found.directories_of_others(etcd)
         earlier = self._host.former if isinstance(self._host, ManualHost) else ()
+        if etcd is not None and etcd.kind in (InstallationKind.STATIC_POD, InstallationKind.KUBEADM_FILES):
+            earlier = kubeadm_backups(self._host, search.silent)
         directories = find_directories(member.files, taken, search.silent, earlier) if member.files is not None else ()
         wanted = (*named.candidates, *named.others) if named is not None else ()
         candidates = _once_each([*wanted, *directories, *search.known(found, urls, member.files)], named)
