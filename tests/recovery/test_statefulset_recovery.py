@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import copy
 import os
+import re
+import shlex
 import shutil
 import signal
 from collections.abc import Iterator
@@ -212,6 +214,70 @@ def test_the_volumes_of_pods_that_were_scaled_away_are_not_given_up(pods: Simula
     assert pods.changes == []
 
 
+@pytest.mark.parametrize("replicas", [0, 1, 2])
+def test_doctor_prints_the_command_that_scales_up_again(pods: SimulatedStatefulSet, replicas: int) -> None:
+    with pods.crashed():
+        pods.spec["replicas"] = replicas
+    assert wait_until(lambda: len(pods.pods) == replicas, SystemClock(), timeout=60)
+    command = f"kubectl -n shop scale statefulset etcd --current-replicas {replicas} --replicas 3"
+    assert pods.run("doctor")[1]["next_command"] == command
+    pods.scale_up()
+    assert_whole(pods, "saved", "later")
+
+
+def test_doctor_does_not_scale_up_onto_empty_volumes(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        pods.spec["replicas"] = 1
+    assert wait_until(lambda: len(pods.pods) == 1, SystemClock(), timeout=60)
+    pods.size = 1
+    _, *words = shlex.split(pods.run("doctor")[1]["next_command"])
+    assert words[0] == "recover"
+    assert pods.run(*words, "--yes")[0] == 0
+    assert_whole(pods, "saved", "later")
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_without_an_image_doctor_answers_from_the_status_and_the_log(pods: SimulatedStatefulSet) -> None:
+    pods.image_option = []
+    status, answer = pods.run("doctor")
+    assert (status, answer["cause"]) == (3, "checks-unfinished")
+    assert "--image" in answer["decision"]
+    with pods.crashed():
+        damage(pods, 0)
+    assert wait_until(lambda: "terminated" in str(pods.pods), SystemClock(), timeout=60)
+    status, answer = pods.run("doctor")
+    assert (status, answer["cause"], pods.created_jobs) == (4, "etcd-not-running", [])
+    assert answer["next_command"].startswith("kubectl -n shop logs etcd-0")
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_doctor_examines_a_host_path_but_no_empty_dir(pods: SimulatedStatefulSet) -> None:
+    del pods.spec["volumeClaimTemplates"]
+    pods.spec["template"]["spec"] |= {"nodeName": "worker-1", "volumes": [{"name": "data", "emptyDir": {}}]}
+    assert pods.run("doctor")[1]["cause"] == "checks-unfinished"
+    pods.spec["template"]["spec"]["volumes"] = [{"name": "data", "hostPath": {"path": "/var/lib/karmada-etcd"}}]
+    assert pods.run("doctor")[1]["cause"] == "none"
+    with pods.crashed():
+        damage(pods, 0)
+    assert wait_until(lambda: "terminated" in str(pods.pods), SystemClock(), timeout=60)
+    status, answer = pods.run("doctor")
+    assert (status, answer["next_command"]) == (4, "")
+    assert "hostPath" in answer["decision"]
+    assert pods.run("recover", "--plan")[1]["code"] == "layout-unsupported"
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_the_suggestion_to_roll_forward_names_the_administrators_file(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        damage(pods, 0)
+    plan = pods.run("recover", "--plan", "--from", "backup.db")[1]
+    _, *words = shlex.split(re.search(r"`([^`]+ --roll-forward)`", str(plan))[1])
+    assert words[words.index("--from") + 1] == str(pods.place / "backup.db")
+    assert pods.run(*words, "--yes")[0] == 0
+    assert_whole(pods, "saved", "later")
+
+
 def test_pods_that_each_serve_their_own_cluster_are_an_error(tmp_path: Path) -> None:
     pods = SimulatedStatefulSet(tmp_path, peers.newest(), replicas=2)
     pods.container["env"].append({"name": "ETCD_INITIAL_CLUSTER", "value": "$(ETCD_NAME)=$(ETCD_LISTEN_PEER_URLS)"})
@@ -265,14 +331,14 @@ def test_no_job_mounts_a_volume_that_selinux_would_relabel(pods: SimulatedStatef
     label = pods.place / "etcd-0/proc/self/attr/current"
     label.parent.mkdir(parents=True)
     label.write_text("system_u:system_r:container_t:s0:c12,c345\0")
-    for words in (["doctor"], ["recover", "--plan"]):
-        assert "seLinuxOptions.level" in pods.run(*words)[1]["next"]
+    assert "seLinuxOptions.level" in pods.run("doctor")[1]["decision"]
+    assert "seLinuxOptions.level" in pods.run("recover", "--plan")[1]["next"]
     assert (claims_in_jobs(pods), pods.jobs) == ([], set())
 
     running = copy.deepcopy(pods.pods["etcd-0"]["spec"])
     pods.pods["etcd-0"]["spec"] = running
     pods.container["securityContext"] = {"seLinuxOptions": {"level": "s0:c1,c2"}}
-    assert pods.run("doctor")[1]["code"] == "layout-unsupported", "the running pod is older than the template"
+    assert pods.run("doctor")[1]["cause"] == "checks-unfinished", "the running pod is older than the template"
 
     running["securityContext"] = {"seLinuxOptions": {"level": "s0:c3,c4"}}
     assert pods.run("doctor")[1]["cause"] == "none"

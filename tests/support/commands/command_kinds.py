@@ -29,6 +29,7 @@ _SERVICES = (
     r"systemctl (--\S+ )*(start|stop|restart|reload|daemon-reload|enable|disable|reset-failed|\{\})",
     r"(rc-service|service) \S+ (start|stop|restart|\{\})",
     r"(docker|podman|nerdctl) (start|restart|unpause)",
+    r"kubectl -n \S+ scale statefulset \S+ --current-replicas",  # only ever upwards
     r"etcd --name \S+ --data-dir \S+$",
     r"kill (\{\}|[\d ]+)$",  # SIGTERM stops an etcd that was started by hand, as `systemctl stop` does for a unit
     r"mount [^-\s]\S*$",  # as /etc/fstab says

@@ -63,6 +63,7 @@ class SimulatedStatefulSet:
             "template": {"spec": {"containers": [self.container]}},
             "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
         }
+        self.image_option = ["--image", "backstay"]
         self.credentials = Credentials()
         self.metadata: Any = {"annotations": {}}
         self.others: dict[str, Any] = {}  # the answer for each further resource
@@ -180,7 +181,7 @@ class SimulatedStatefulSet:
             "CRASH": "",
         }
         return subprocess.run(
-            [sys.executable, "-m", "backstay", *words, "--statefulset", "shop/etcd", "--image", "backstay"],
+            [sys.executable, "-m", "backstay", *words, "--statefulset", "shop/etcd", *self.image_option],
             env=usual | {"BACKSTAY_HOST_ROOT": place} | variables,
             cwd=place,
             stdin=subprocess.DEVNULL,

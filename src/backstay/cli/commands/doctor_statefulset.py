@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import asdict
 
 from backstay import errors
@@ -15,8 +16,9 @@ from backstay.doctor.rule import Check
 from backstay.doctor.subjects import quota
 from backstay.remote.login import Login
 from backstay.remote.repairs import HostRepair, RepairRequest, lock_hosts, plan_repairs
-from backstay.remote.statefulset.connection import Target, connect
+from backstay.remote.statefulset.connection import Target, connect, open_statefulset
 from backstay.remote.statefulset.diagnosis import CHECKS, diagnose_statefulset
+from backstay.remote.statefulset.replicas import without_pods
 from backstay.resolve.connection_options import ConnectionSettings
 
 
@@ -38,17 +40,20 @@ def examine_statefulset(
         )
     connection = ask_password(connection)
     login, names = Login(connection.user, connection.password), [check.name for check in checks]
-    with call.progress() as progress, connect(target, caller_of(call, progress), lends_etcd=False) as volumes:
+    with call.progress() as progress, open_statefulset(target, call.environment) as statefulset, ExitStack() as jobs:
+        if not statefulset.replicas:
+            return show_diagnosis(call, without_pods(target, statefulset), repair=None)
+        volumes = jobs.enter_context(connect(target, statefulset, caller_of(call, progress), is_recovery=False))
         hosts, repairs = volumes.hosts, list[HostRepair]()
         if fix and not call.dry_run:
             lock_hosts(hosts, administrator_of(call))
-        diagnosis = diagnose_statefulset(volumes, names, login, skipped)
+        diagnosis = diagnose_statefulset(volumes, names, login, skipped, call.now().timestamp())
         if fix and diagnosis.cause == quota.exceeded.cause:  # the other repairs change files of a machine
             request = RepairRequest(checks=tuple(check.name for check in CHECKS), login=login, is_unattended=True)
             planned = plan_repairs(hosts, list(hosts.connected)[:1], request)
             repairs = confirm_and_repair(call, hosts, planned, request, progress)
         if repairs and not call.dry_run:
-            diagnosis = diagnose_statefulset(volumes, names, login, skipped)
+            diagnosis = diagnose_statefulset(volumes, names, login, skipped, call.now().timestamp())
         elif fix and not repairs:
             call.reporting.note("--fix has nothing to repair here")
     return show_diagnosis(call, diagnosis, repairs, repair=asdict(repairs[0]) if repairs else None)

@@ -11,6 +11,8 @@ On the administrator's machine:
     start_script  warns of Bitnami's newest start script
     driver        what a recovery of pods adds to one of hosts
     diagnosis     one cause, and advice that fits pods
+    pod_status    the diagnosis if no Job can run
+    replicas      the diagnosis if members lack a pod
 In each Job:
     lifetime      ends the Job with its session
     volume        finds etcd's settings, and receives a file

@@ -114,30 +114,45 @@ class _JobSession(RemoteHost):
 
 
 @contextmanager
-def connect(target: Target, caller: Caller, *, lends_etcd: bool) -> Iterator[Volumes]:
-    """The Jobs last as long as the `with` block. Raises `USAGE`, `LAYOUT_UNSUPPORTED`, and as `StatefulSet` does."""
+def open_statefulset(target: Target, environment: Mapping[str, str]) -> Iterator[StatefulSet]:
+    """Raises `USAGE`, and as `StatefulSet` does."""
     namespace, name = parse_reference(target.reference)
-    access = read_access(caller.environment, file=target.kubeconfig, context=target.context)
-    if shutil.which("kubectl", path=caller.environment.get("PATH")) is None:
-        raise errors.USAGE.error("--statefulset needs the program kubectl", next_step="put it on the PATH")
-    with ApiServer(access, caller.environment) as api, ExitStack() as cleanup:
-        statefulset = StatefulSet(api, namespace, name)
+    access = read_access(environment, file=target.kubeconfig, context=target.context)
+    with ApiServer(access, environment) as api:
+        yield StatefulSet(api, namespace, name)
+
+
+@contextmanager
+def connect(target: Target, statefulset: StatefulSet, caller: Caller, *, is_recovery: bool) -> Iterator[Volumes]:
+    """The Jobs last as long as the `with` block.
+
+    For a recovery, it raises `USAGE` and `LAYOUT_UNSUPPORTED`. Otherwise each pod that no Job can examine is only unreachable.
+    """
+    try:
         cronjob = find_cronjob(statefulset)
-        image = target.image or (cronjob.container["image"] if cronjob else "")
-        if not image:
-            raise errors.USAGE.error(
-                f"no CronJob in {namespace} backs up {name}, so the image of backstay is unknown",
-                next_step="name it with --image: a Job with that image reads each volume",
-            )
-        has_sidecars = version_numbers(text(api.get("/version"), "gitVersion")) >= _SIDECARS_SINCE
-        job = JobOptions(image=image, cronjob=cronjob, lends_etcd=lends_etcd and has_sidecars)
-        yield _Connector(target, statefulset, job, caller, cleanup).connect()
+    except errors.ApiForbidden:
+        if is_recovery:  # it would overlook the backups
+            raise
+        cronjob = None
+    image = target.image or (cronjob.container["image"] if cronjob else "")
+    has_sidecars = version_numbers(text(statefulset.api.get("/version"), "gitVersion")) >= _SIDECARS_SINCE
+    job = JobOptions(image=image, cronjob=cronjob, lends_etcd=is_recovery and has_sidecars)
+    with ExitStack() as cleanup:
+        yield _Connector(target, statefulset, job, caller, cleanup, is_recovery=is_recovery).connect()
 
 
 class _Connector:
     def __init__(
-        self, target: Target, statefulset: StatefulSet, job: JobOptions, caller: Caller, cleanup: ExitStack
+        self,
+        target: Target,
+        statefulset: StatefulSet,
+        job: JobOptions,
+        caller: Caller,
+        cleanup: ExitStack,
+        *,
+        is_recovery: bool,
     ) -> None:
+        self._is_recovery = is_recovery
         self._target, self._set, self._job, self._caller, self._cleanup = target, statefulset, job, caller, cleanup
         self._control = PodControl(statefulset, job.image, caller.clock)
         self._pods = {name: statefulset.pod(name) for name in statefulset.pod_names}
@@ -154,15 +169,16 @@ class _Connector:
         answers = ThreadedWorkers().work({name: partial(self._open, name) for name in names}, 4 * POD_SECONDS)
         unreachable = {name: answer for name in names if isinstance(answer := answers[name], BackstayError)}
         connected = {name: answer for name in names if isinstance(answer := answers[name], RemoteHost)}
-        for problem in unreachable.values():
-            if not connected or not isinstance(problem, errors.HostUnreachable):
-                raise problem
         urls = [url for state in self._states.values() for url in state.peer_urls]
         if len(set(urls)) < len(urls):
-            raise errors.LAYOUT_UNSUPPORTED.error(
+            shared = errors.LAYOUT_UNSUPPORTED.error(
                 f"the pods of {self._set} have no lasting peer URLs of their own",
                 next_step="let --initial-advertise-peer-urls have the name of the pod in its headless Service",
             )
+            connected, unreachable = {}, dict.fromkeys(names, shared) | unreachable
+        for problem in unreachable.values() if self._is_recovery else ():
+            if not connected or not isinstance(problem, errors.HostUnreachable):
+                raise problem
         return Volumes(
             target=self._target,
             statefulset=self._set,
@@ -174,6 +190,7 @@ class _Connector:
         )
 
     def _open(self, name: str) -> RemoteHost:
+        self._require_tools()
         self._require_claims(name)
         self._require_node(name)
         if may_be_relabelled(self._set, name, self._pods[name]):
@@ -207,6 +224,15 @@ class _Connector:
         log = suggest(READ_ONLY, "kubectl -n {} logs {} -c {} --tail 50{}", *where)
         session = cleanup.enter_context(_JobSession(name, command, self._caller, self._control, log))
         return session, text(pod, "spec", "nodeName")
+
+    def _require_tools(self) -> None:
+        if shutil.which("kubectl", path=self._caller.environment.get("PATH")) is None:
+            raise errors.USAGE.error("--statefulset needs the program kubectl", next_step="put it on the PATH")
+        if not self._job.image:
+            raise errors.USAGE.error(
+                f"no CronJob in {self._set.namespace} backs up {self._set.name}, so the image of backstay is unknown",
+                next_step="name that image with --image, so that a Job can read each volume",
+            )
 
     def _require_node(self, name: str) -> None:
         """A pod stays on a lost node until a person says that the node is gone. Its etcd may still run there."""
@@ -294,12 +320,17 @@ class _Connector:
         others = set(self._set.pod_names) - {name}
         endpoints = self._job.cronjob.endpoints if self._job.cronjob else ()
         service = text(self._set.manifest, "spec", "serviceName")
+        # The Job sees a hostPath only on the node of the pod. After a recovery's scale down, the pod may get another node.
+        sees_node = not self._is_recovery and bool(text(self._pods[name], "spec", "nodeName"))
+        host_paths = self._set.host_paths() if sees_node else []
+        mounts = mappings(etcd, "volumeMounts")
         return PodDescription(
             name=name,
             statefulset=self._target.option,
             address=f"{name}.{service}.{self._set.namespace}.svc" if service else "",
             image=etcd["image"],
             words=words_of(etcd),
-            volumes=tuple(mount["mountPath"] for mount in mappings(etcd, "volumeMounts") if mount["name"] in claims),
+            volumes=tuple(mount["mountPath"] for mount in mounts if mount["name"] in claims),
+            host_paths=tuple(mount["mountPath"] for mount in mounts if mount["name"] in host_paths),
             aliases=tuple(url for url in endpoints if Endpoint.parse(url).host.partition(".")[0] not in others),
         )

@@ -10,9 +10,10 @@ from backstay.doctor.diagnosis import NONE
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, stalls, tls
 from backstay.doctor.vitals.ailments import Ailment, Cause
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import OWN, READ_ONLY, Command, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, suggest, suggests
 from backstay.kube.safe_access import mapping, text
 from backstay.remote.diagnosis import (
+    DOWN,
     SERVES,
     UNKNOWN,
     ClusterDiagnosis,
@@ -27,6 +28,8 @@ from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.statefulset.connection import Volumes
 from backstay.remote.statefulset.pod_log import read_pod_log
+from backstay.remote.statefulset.pod_status import conclude_from_status, row_from_status
+from backstay.remote.statefulset.replicas import with_missing_replicas
 from backstay.verdict.state import FIRST_REVISION
 
 CHECKS = (
@@ -56,12 +59,41 @@ _TASKS = {
     tls.expired.cause: "renew the certificate in its Secret",
     tls.wrong.cause: "correct the certificate in its Secret",
 }
+_RESTORE_BY_HAND = (
+    "the data is in a hostPath, which --statefulset cannot recover. If the other members serve, replace this member by "
+    "hand. If not, stop all pods, and restore the directory on each node, with `backstay restore REPO --to DIR/`"
+)
 
 
 def diagnose_statefulset(
-    volumes: Volumes, checks: Sequence[str], login: Login, skipped: tuple[str, ...]
+    volumes: Volumes, checks: Sequence[str], login: Login, skipped: tuple[str, ...], now: float
 ) -> ClusterDiagnosis:
     """One answer for all pods."""
+    if volumes.hosts.connected:
+        diagnosis = _diagnose_in_jobs(volumes, checks, login, skipped)
+    else:
+        diagnosis = _diagnose_without_jobs(volumes, skipped, now)
+    diagnosis = with_missing_replicas(diagnosis, volumes.target, volumes.statefulset)
+    if suggests(diagnosis.next_command, "recover") and not all(state.is_on_claim for state in volumes.states.values()):
+        return replace(diagnosis, decision=advice(_RESTORE_BY_HAND), next_command="")
+    return diagnosis
+
+
+def _diagnose_without_jobs(volumes: Volumes, skipped: tuple[str, ...], now: float) -> ClusterDiagnosis:
+    found = (_with_log(row_from_status(pod, volumes, now), volumes) for pod in volumes.hosts.names)
+    rows = [_with_log_first(row, volumes) if row.state == DOWN else row for row in found]
+    return with_stalls(conclude_from_status(rows), partial(_look_at_pod, volumes), skipped)
+
+
+def _with_log_first(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
+    """The decision of `row` only leads to a full diagnosis."""
+    looking = _with_look(row, volumes)
+    return replace(looking, decision=". For a full diagnosis, ".join(filter(None, (looking.decision, row.decision))))
+
+
+def _diagnose_in_jobs(
+    volumes: Volumes, checks: Sequence[str], login: Login, skipped: tuple[str, ...]
+) -> ClusterDiagnosis:
     names = tuple(check.name for check in CHECKS if check.name in checks)
     found = [_with_log(row, volumes) for row in _examine_pods(volumes, names, login, skipped)]
     rows = tuple(_for_pod(with_removal(row, found), volumes) for row in found)

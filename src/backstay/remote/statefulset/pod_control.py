@@ -7,7 +7,6 @@ also ends the kubelet's pauses between the starts of a failing container.
 
 from __future__ import annotations
 
-import contextlib
 import threading
 from datetime import datetime
 
@@ -16,6 +15,7 @@ from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.host.logs import parse_log
 from backstay.kube.safe_access import has_condition, mapping, text
 from backstay.kube.values import JsonObject
+from backstay.remote.statefulset.pod_log import log_lines
 from backstay.remote.statefulset.workload import DRY_RUN, StatefulSet
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
@@ -24,7 +24,6 @@ PARKED = "backstay/parked"
 POD_SECONDS = 300.0
 POLL_SECONDS = 1.0
 
-_LOG_LINES = 500
 _STRATEGIC_PATCH = "application/strategic-merge-patch+json"
 _OVERTAKEN = (404, 409)
 """The statuses for a pod that the controller has deleted or created meanwhile."""
@@ -101,13 +100,10 @@ class PodControl:
 
     def last_error(self, name: str) -> str:
         """The last error that etcd has logged since `start`; "" if there is none, or if this user may not read the log."""
-        query = f"container={self._set.container['name']}&timestamps=true&tailLines={_LOG_LINES}"
-        for previous in ("false", "true") if name in self._started else ():  # the kubelet may just have restarted it
-            with contextlib.suppress(errors.BackstayError):
-                answer = self._set.api.call("GET", f"{self._set.path('pods', name)}/log?{query}&previous={previous}")
-                log = parse_log(name, answer.text.splitlines() if answer.is_success else ())
-                if error := log.error_since(self._started[name]):
-                    return error
+        for previous in (False, True) if name in self._started else ():  # the kubelet may just have restarted it
+            log = parse_log(name, log_lines(self._set, name, previous=previous))
+            if error := log.error_since(self._started[name]):
+                return error
         return ""
 
     def _park_held(self) -> None:

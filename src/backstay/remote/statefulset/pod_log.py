@@ -22,19 +22,27 @@ _ORDERLY_STATUSES = (0, 143)
 
 def read_pod_log(statefulset: StatefulSet, pod: str, now: float) -> RecentLog | None:
     """None if this user may not read the log, and the status of the pod shows no crash either."""
-    query = f"container={statefulset.container['name']}&timestamps=true&tailLines={_LINES}"
-    status, lines = statefulset.status_in(statefulset.pod(pod)), list[str]()
+    status = statefulset.status_in(statefulset.pod(pod))
     restarts = status.get("restartCount", 0)
-    for previous in ("true", "false") if restarts else ("false",):
-        with contextlib.suppress(BackstayError):
-            answer = statefulset.api.call("GET", f"{statefulset.path('pods', pod)}/log?{query}&previous={previous}")
-            lines += answer.text.splitlines() if answer.is_success else ()
+    earlier = log_lines(statefulset, pod, previous=True) if restarts else []
+    lines = earlier + log_lines(statefulset, pod)
     ended = mapping(status, "lastState", "terminated")
     booted = time_of(text(ended, "finishedAt")) if text(ended, "reason") == _AFTER_REBOOT else None
     log = read_events(lines, now - HOUR, now, restarts=restarts, booted=booted or 0)
     if (not lines and not booted) or text(ended, "reason") == "OOMKilled":
         log = _with_last_end(replace(log, restarts=restarts), ended, now)
     return log if lines or log.events else None
+
+
+def log_lines(statefulset: StatefulSet, pod: str, *, previous: bool = False) -> list[str]:
+    """The end of the log of etcd's container, or of the `previous` one; empty if it cannot be read."""
+    query = f"container={statefulset.container['name']}&timestamps=true&tailLines={_LINES}"
+    with contextlib.suppress(BackstayError):
+        answer = statefulset.api.call(
+            "GET", f"{statefulset.path('pods', pod)}/log?{query}&previous={str(previous).lower()}"
+        )
+        return answer.text.splitlines() if answer.is_success else []
+    return []
 
 
 def _with_last_end(log: RecentLog, ended: JsonObject, now: float) -> RecentLog:

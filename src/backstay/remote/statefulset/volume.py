@@ -35,6 +35,8 @@ _REACH_SECONDS = 45.0
 class PodDescription:
     """What the variables of the Job do not say. `volumes` are the mount points of the pod's own claims.
 
+    `host_paths` are those of its node's directories, if the data may be there.
+
     `statefulset` has the options with which the administrator has named the StatefulSet.
     """
 
@@ -44,6 +46,7 @@ class PodDescription:
     image: str
     words: tuple[str, ...]
     volumes: tuple[str, ...]
+    host_paths: tuple[str, ...]
     aliases: tuple[str, ...]
 
 
@@ -59,6 +62,7 @@ class VolumeState:
     restores_itself: bool
     lacks_etcdctl_user: bool
     has_password: bool
+    is_on_claim: bool
 
 
 def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
@@ -87,6 +91,7 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
         restores_itself=flags.get("disaster-recovery", "").lower() in ("yes", "true", "1"),
         lacks_etcdctl_user=lacks_etcdctl_user,
         has_password=bool(password),
+        is_on_claim=volume in pod.volumes,
     )
 
 
@@ -127,7 +132,7 @@ def _with_placeholders(words: list[str], variables: Mapping[str, str]) -> dict[s
 
 def _volume_of(etcd: Installation, flag: str, pod: PodDescription) -> str:
     directory = PurePosixPath(etcd.flags.get(flag, ""))
-    volumes = [volume for volume in pod.volumes if directory.is_relative_to(volume)]
+    volumes = [volume for volume in (*pod.volumes, *pod.host_paths) if directory.is_relative_to(volume)]
     if not volumes:
         raise _unsupported(f"--{flag} is not on a claim of this pod: {etcd.flags.get(flag, 'it is not set')}")
     return max(volumes, key=len)

@@ -62,18 +62,25 @@ class StatefulSet:
             )
         return found
 
+    @property
+    def replicas(self) -> int:
+        """How many pods it has when no recovery is at work."""
+        recorded = text(self.manifest, "metadata", "annotations", REPLICAS)
+        return max(int(recorded) if recorded.isdecimal() else 0, int(self.manifest["spec"]["replicas"]))
+
     @cached_property
     def pod_names(self) -> tuple[str, ...]:
-        """The pods that it has when no recovery is at work. Raises `INSTALLATION_UNCLEAR` if there are none."""
-        recorded = text(self.manifest, "metadata", "annotations", REPLICAS)
-        replicas = max(int(recorded) if recorded.isdecimal() else 0, self.manifest["spec"]["replicas"])
-        if not replicas:
+        """The names of its `replicas`. Raises `INSTALLATION_UNCLEAR` if there are none."""
+        if not self.replicas:
             raise errors.INSTALLATION_UNCLEAR.error(
                 f"{self} has no replicas, so the number of its members is unknown",
                 next_step=f"scale it up again, or give it the annotation {REPLICAS} with that number",
             )
+        return tuple(map(self._pod_name, range(self.replicas)))
+
+    def _pod_name(self, position: int) -> str:
         first = mapping(self.manifest, "spec", "ordinals").get("start", 0)
-        return tuple(f"{self.name}-{ordinal}" for ordinal in range(first, first + replicas))
+        return f"{self.name}-{first + position}"
 
     @cached_property
     def container(self) -> JsonObject:
@@ -95,10 +102,21 @@ class StatefulSet:
         """The claims that only this pod has, by the names of their volumes."""
         names = (text(claim, "metadata", "name") for claim in mappings(self.manifest, "spec", "volumeClaimTemplates"))
         claims = {name: f"{name}-{pod}" for name in names}
-        for volume in mappings(self.template, "spec", "volumes") if len(self.pod_names) == 1 else ():
+        for volume in mappings(self.template, "spec", "volumes") if self.replicas == 1 else ():
             if claim := text(volume, "persistentVolumeClaim", "claimName"):
                 claims.setdefault(volume["name"], claim)
         return claims
+
+    def host_paths(self) -> list[str]:
+        """The names of the volumes that are directories of a pod's node."""
+        return [volume["name"] for volume in mappings(self.template, "spec", "volumes") if "hostPath" in volume]
+
+    def count_claimed_pods(self) -> int:
+        """The number of replicas up to which each pod has its claims. These outlast a scale down."""
+        count = self.replicas
+        while self.left_claims(self._pod_name(count)):
+            count += 1
+        return count
 
     def access_modes(self, claim: str) -> list[str]:
         """Empty if the claim does not exist."""
@@ -155,8 +173,10 @@ class StatefulSet:
 
     def left_claims(self, pod: str) -> list[str]:
         """The claims that a pod has left behind when somebody scaled down."""
+        if self.replicas and pod in self.pod_names:
+            return []
         claims = (claim for claim in self.claims_of(pod).values() if claim.endswith(f"-{pod}"))
-        return [claim for claim in claims if pod not in self.pod_names and self.access_modes(quote(claim, safe=""))]
+        return [claim for claim in claims if self.access_modes(quote(claim, safe=""))]
 
 
 def words_of(container: JsonObject) -> tuple[str, ...]:

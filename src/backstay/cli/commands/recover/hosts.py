@@ -26,8 +26,8 @@ from backstay.cli.commands.recover.request import NewData, RecoverRequest, Rollb
 from backstay.cli.commands.recover.rollback import confirm_rollback
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
-from backstay.cli.options import statefulset
 from backstay.cli.options.hosts import administrator_of, caller_of, connected_hosts, refuse_other_options
+from backstay.cli.options.statefulset import OPTIONS as _STATEFULSET_OPTIONS
 from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, fragment, suggest
@@ -39,7 +39,7 @@ from backstay.remote.recovery.driver import Driver
 from backstay.remote.recovery.plan import ClusterPlan
 from backstay.remote.recovery.planner import Planner
 from backstay.remote.recovery.request import Request
-from backstay.remote.statefulset.connection import Target, connect
+from backstay.remote.statefulset.connection import Target, connect, open_statefulset
 from backstay.remote.statefulset.driver import StatefulSetDriver
 from backstay.resolve.identities import given_identities
 from backstay.sources.open import LIVE
@@ -54,7 +54,7 @@ _PLAN_OPTIONS = ("--plan", "--resume", "--rollback", "--gone", "--cluster-name",
 def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> int:
     """Recover the cluster on these hosts or pods, resume that, or roll it back. Returns the exit status."""
     way = "--hosts" if isinstance(where, str) else "--statefulset"
-    refuse_other_options((*_SOURCE_OPTIONS, *_ACCESS_OPTIONS, *_PLAN_OPTIONS, *statefulset.OPTIONS), way)
+    refuse_other_options((*_SOURCE_OPTIONS, *_ACCESS_OPTIONS, *_PLAN_OPTIONS, *_STATEFULSET_OPTIONS), way)
     options = parse_request(**given)
     wanted = SourceOptions(options.source.text, options.source.sources.at, options.source.rolls_forward)
     if wanted.text.rpartition(":")[2] == LIVE:
@@ -99,7 +99,10 @@ def _connected(
         with connected_hosts(call, where, progress) as hosts:
             yield hosts, request, Driver(hosts, request, options.answers.gone, administrator)
         return
-    with connect(where, caller_of(call, progress), lends_etcd=True) as volumes:
+    with (
+        open_statefulset(where, call.environment) as statefulset,
+        connect(where, statefulset, caller_of(call, progress), is_recovery=True) as volumes,
+    ):
         yield volumes.hosts, request, StatefulSetDriver(volumes, request, options.answers.gone, administrator)
 
 

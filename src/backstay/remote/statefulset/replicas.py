@@ -1,0 +1,88 @@
+"""`doctor`'s answer for a StatefulSet that has fewer replicas than its etcd has members.
+
+Only a pod with its own data can rejoin. So scaling up is advised only if the claims of the missing pods still exist: on empty
+volumes, those pods could bootstrap a second cluster.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from backstay.doctor.subjects import process, quorum
+from backstay.errors.findings import Severity
+from backstay.errors.suggest import OWN, ROUTINE, advice, options, suggest
+from backstay.remote.diagnosis import SERVES, ClusterDiagnosis
+from backstay.remote.statefulset.connection import Target
+from backstay.remote.statefulset.workload import StatefulSet
+from backstay.text.plural import counted
+
+
+def without_pods(target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
+    """The answer for a StatefulSet that somebody has scaled to zero."""
+    diagnosis = ClusterDiagnosis(
+        cause=process.ETCD_NOT_RUNNING.code,
+        sentence=f"{statefulset} has no replicas",
+        decision="scale it up to the number of its members. It has no claims, so its pods may start without data",
+        severity=Severity.ERROR,
+        hosts=(),
+    )
+    claimed = statefulset.count_claimed_pods()
+    if not claimed:
+        return diagnosis
+    sentence = f"{diagnosis.sentence}, but the claims of {counted(claimed, 'pod')} exist"
+    return _scaling_up(replace(diagnosis, sentence=sentence), claimed, target, statefulset)
+
+
+def with_missing_replicas(diagnosis: ClusterDiagnosis, target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
+    """`diagnosis`, unless members lack a pod. That comes first, because `recover` needs all volumes too."""
+    rows = diagnosis.hosts
+    serving = [row for row in rows if row.state == SERVES]
+    lists = [row.seen.lists for row in serving or rows if row.seen is not None and row.seen.lists]
+    if not lists:
+        return _with_left_claims(diagnosis, target, statefulset)
+    members = min(lists, key=len)  # a member that has stopped may not know of a removal
+    if len(members) <= len(rows):
+        return diagnosis
+    missing = [member.name for member in members if member.name not in {row.member for row in rows}]
+    if not all(name.rpartition("-")[0] == statefulset.name for name in missing):
+        return _with_left_claims(diagnosis, target, statefulset)  # these members may run elsewhere
+    diagnosis = replace(
+        diagnosis,
+        cause=quorum.unreachable.cause if serving else quorum.lost.cause,
+        sentence=f"{statefulset} has {counted(len(rows), 'replica')}, but its etcd has {len(members)} members",
+        severity=max(diagnosis.severity, Severity.WARNING),
+    )
+    if statefulset.count_claimed_pods() >= len(members):
+        return _scaling_up(diagnosis, len(members), target, statefulset)
+    return replace(
+        diagnosis,
+        decision="no claims are left for all of the missing pods. Scale it up only if they get their old data back; "
+        "otherwise go on without those members",
+        next_command=suggest(OWN, "backstay recover {}{}", target.option, options("--gone", missing)),
+    )
+
+
+def _with_left_claims(diagnosis: ClusterDiagnosis, target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
+    """Claims alone prove nothing: they also stay if the members were removed properly."""
+    rows = diagnosis.hosts
+    if diagnosis.severity is not Severity.ERROR or any(row.state == SERVES for row in rows):
+        return diagnosis
+    claimed = statefulset.count_claimed_pods()
+    if claimed <= len(rows):
+        return diagnosis
+    task = advice(
+        "the claims of {} pods exist. Unless their members were removed, scale it up again first; otherwise {}",
+        claimed,
+        diagnosis.decision or f"run `{diagnosis.next_command}`",
+    )
+    return replace(_scaling_up(diagnosis, claimed, target, statefulset), decision=task)
+
+
+def _scaling_up(
+    diagnosis: ClusterDiagnosis, replicas: int, target: Target, statefulset: StatefulSet
+) -> ClusterDiagnosis:
+    now = statefulset.manifest["spec"]["replicas"]
+    where = (statefulset.namespace, statefulset.name, now, replicas, target.cluster_options)
+    # With --current-replicas, kubectl refuses if somebody has scaled meanwhile. So this never scales down.
+    command = suggest(ROUTINE, "kubectl -n {} scale statefulset {} --current-replicas {} --replicas {}{}", *where)
+    return replace(diagnosis, decision="scale it up again", next_command=command)
