@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from functools import cache
 
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.subjects import data, disk, kubelet, members, network, process, releases, settings, tls
@@ -21,6 +20,8 @@ from backstay.formats.startup_check import DATABASE_BEHIND_SNAPSHOT
 from backstay.formats.wal.reader import LOG_DAMAGED
 from backstay.host.logs import BEGINS, Log, message_of
 from backstay.host.silent_mounts import WITH_SERVER
+from backstay.recover.host import intact_data
+from backstay.text.phrases import normalized, says
 
 SERVER_REFUSES = declare(
     "server-refuses",
@@ -29,7 +30,6 @@ SERVER_REFUSES = declare(
     "correct the problem that the log names, then start the server",
 )
 
-_QUOTES = re.compile(r"""\\[nt]|[\\"'`´“”‘’«»]""")
 _OF_PEERS = ("rafthttp", "peer", "cluster response")
 _HARMLESS = ("failed to lock file ... file already locked",)
 """A healthy etcd warns so when it tries to purge a file of the write-ahead log that it still uses."""
@@ -99,23 +99,6 @@ def is_harmless(text: str) -> bool:
     return says(_HARMLESS, text)
 
 
-def says(phrases: tuple[str, ...], text: str) -> bool:
-    """Whether a normalized `text` has one of the `phrases`."""
-    return _pattern(phrases).search(text) is not None
-
-
-def normalized(text: str) -> str:
-    """`text` in lower case, without quotes and escapes."""
-    return " ".join(_QUOTES.sub(lambda found: " " if found[0][1:] else "", text).lower().split())
-
-
-@cache
-def _pattern(phrases: tuple[str, ...]) -> re.Pattern[str]:
-    return re.compile(
-        "|".join(".*".join(re.escape(part.lower()) for part in phrase.split(" ... ")) for phrase in phrases)
-    )
-
-
 def _is_shared(facts: Facts) -> bool:
     return any(WITH_SERVER.match(found.file_system) for found in facts.disks)
 
@@ -169,21 +152,14 @@ def _was_ready_in_vain(facts: Facts) -> bool:
     return is_notify and _has_served(facts) and _steps(facts)[:1] == ["start operation timed out"]
 
 
-_UNSUITABLE = (
-    "bad file descriptor",
-    "invalid argument",
-    "no such device",
-    "operation not supported",
-    "function not implemented",
-)
 _RESOLVED = ("resolved URL Host", "netutil: resolving ...  to ")
 _CGROUPS = ("find memory cgroup", "host using cgroup v1")
 
 OF_ETCD = (
     # The host
-    Signature(disk.FILE_SYSTEM_UNSUITABLE, ("flocked by another process", "file already locked"), applies=_is_shared),
-    Signature(disk.FILE_SYSTEM_UNSUITABLE, ("no locks available", "errno 524", "sync / ... : invalid argument")),
-    Signature(disk.FILE_SYSTEM_UNSUITABLE, _UNSUITABLE, beside=(" wal", "wal:", "open database")),
+    Signature(disk.FILE_SYSTEM_UNSUITABLE, intact_data.LOCKED, applies=_is_shared),
+    Signature(disk.FILE_SYSTEM_UNSUITABLE, intact_data.UNSUPPORTED),
+    Signature(disk.FILE_SYSTEM_UNSUITABLE, intact_data.FAILED, beside=intact_data.OWN_FILES),
     Signature(disk.LOG_DIRECTORY_MOUNTED, ("unlinkat ... : device or resource busy", "rename ... : device or resource busy")),
     Signature(disk.LOG_DIRECTORY_MOUNTED, ("mkdir ... .tmp: permission denied", "mkdir ... .tmp: read-only"),
         applies=lambda facts: "wal-dir" in facts.flags),

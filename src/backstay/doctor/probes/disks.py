@@ -16,9 +16,9 @@ from pathlib import Path
 from backstay.doctor.facts import ClosedPath, Facts, PrivatePath
 from backstay.host import Host
 from backstay.host.accounts import groups_of, ids_of
-from backstay.host.boot_mounts import absent_disk
 from backstay.host.discovery import Installation, etcd_flags
 from backstay.host.discovery.k0s_snap import is_of_k0s
+from backstay.recover.host.intact_data import has_operating_system, unmounted_disk
 
 SYNC_ROUNDS = 100
 SYNC_BYTES = 8192
@@ -41,11 +41,11 @@ def with_disks(facts: Facts, host: Host) -> Facts:
     facts = replace(facts, data_disk=host.disk(data_dir))
     if etcd is None or facts.unreadable:
         return facts
-    is_system = all((data_dir / name).is_dir() for name in ("bin", "etc", "usr"))  # its owners must never change
+    is_system = has_operating_system(data_dir)  # its owners must never change
     facts = replace(
         facts,
         wal_disk=host.disk(etcd.wal_dir) if etcd.wal_dir is not None else None,
-        unmounted=absent_disk(host, data_dir),
+        unmounted=unmounted_disk(host, data_dir, etcd.wal_dir),
         is_system_disk=is_system and not facts.serves,
         private_paths=tuple(private_paths(etcd, None if is_system else data_dir, host.root)),
     )

@@ -34,7 +34,8 @@ from backstay.formats.startup_check import check_start
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.silent_mounts import Mount, is_below
-from backstay.recover.bootstrap.survivors import LogEnd, end_of_log
+from backstay.recover.bootstrap.survivors import end_of_log
+from backstay.recover.host.intact_data import newer_log
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.consistency import NOT_ETCD
 from backstay.snapshot.contents import Contents
@@ -84,7 +85,7 @@ def of_member(
     source = _restorable(data_dir, log_dir, stored, progress) if stored.is_damaged else None
     if not stored.is_damaged and stored.revision:
         source = RestoreSource(data_dir, stored.revision)
-    return replace(stored, log=log, source=source, other_log=_other_log(data_dir, log_dir, log, stored, silent_mounts))
+    return replace(stored, log=log, source=source, other_log=newer_log(data_dir, log_dir, silent_mounts))
 
 
 def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
@@ -202,27 +203,6 @@ def _restorable(data_dir: Path, log_dir: Path | None, stored: StoredFacts, progr
             Path(without_database, "member", name).mkdir(parents=True)
         parts.append(RestoreSource(data_dir, revision_of(Path(without_database)), Part.LOG))
     return max((part for part in parts if part.revision), key=lambda part: part.revision, default=None)
-
-
-def _other_log(
-    data_dir: Path, log_dir: Path | None, own: LogEnd, stored: StoredFacts, silent_mounts: Sequence[Mount]
-) -> Path | None:
-    """Another log of this member with newer entries. --wal-dir may have named that directory earlier."""
-    used = log_dir or data_dir / "member" / "wal"
-    parents = dict.fromkeys((data_dir, data_dir.parent, used.parent))
-    ids = {own.owner.node_id, *(member.id for member in stored.members)} - {0}
-    folders = {data_dir / "member" / "wal"}
-    for parent in parents:
-        with contextlib.suppress(OSError):
-            children = (child for child in parent.iterdir() if not is_below(child, silent_mounts))
-            folders.update(child for child in children if any(child.glob("*.wal")))
-    with contextlib.suppress(OSError):
-        for folder in sorted(folders - {used}):
-            found = end_of_log(folder)
-            # Compare the index, and not the term: an empty new log has a later term, but begins with index 1.
-            if found.owner.node_id in ids and found.last.index > own.last.index:
-                return folder
-    return None
 
 
 def _last_write(path: Path) -> int | None:

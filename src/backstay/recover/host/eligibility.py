@@ -14,7 +14,6 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import advice, fragment
 from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host
-from backstay.host.boot_mounts import absent_disk
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, microk8s
 from backstay.host.silent_mounts import is_below
 
@@ -70,6 +69,13 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
             + " or ".join(fragment("--data-dir {}", str(installation.data_dir)) for installation in with_data),
         )
     return (with_data or own)[0]
+
+
+def can_replace_data(etcd: Installation) -> bool:
+    """Whether `recover` can stop this kind of etcd, give it other data, and start it."""
+    if etcd.container:
+        return not _lost_with_container(etcd) and not etcd.stop_problem
+    return etcd.kind in _RECOVERABLE
 
 
 def refuse_manual_member(etcd: Installation) -> None:
@@ -135,19 +141,6 @@ def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> 
             )
 
 
-def refuse_absent_disk(etcd: Installation, host: Host) -> None:
-    """Raise `INSTALLATION_UNCLEAR` if etcd's disk is not mounted. It may have newer data, and would later hide the restored one."""
-    for directory in filter(None, (etcd.data_dir, etcd.wal_dir)):
-        if point := absent_disk(host, directory) or absent_disk(host, directory.resolve()):
-            raise errors.INSTALLATION_UNCLEAR.error(
-                "the state of etcd's data is unknown, because its disk is not mounted",
-                where=str(point),
-                why="/etc/fstab or a mount unit names a disk for this directory",
-                next_step="stop etcd, mount the disk, and start etcd: the data may be intact. If that disk is lost, "
-                "remove its line or its unit, or add --skip-preflight",
-            )
-
-
 def refuse_unwritable(directory: Path) -> None:
     """Raise `HOST_REFUSED` if this user may not write in `directory`, or in the nearest parent that exists."""
     existing = directory
@@ -164,8 +157,8 @@ def refuse_unwritable(directory: Path) -> None:
 
 def refuse_unmounted(etcd: Installation) -> None:
     """Raise an error if etcd keeps its data inside its container, where restored data would not reach it."""
-    lost = [name for name in ("data-dir", "wal-dir") if name in etcd.unmounted]
-    if etcd.container and (lost or etcd.stop_problem):
+    lost = _lost_with_container(etcd)
+    if etcd.container and not can_replace_data(etcd):
         raise errors.LAYOUT_UNSUPPORTED.error(
             f"cannot replace the data of the container {etcd.container}",
             where=str(etcd.found_in),
@@ -188,6 +181,10 @@ def refuse_unmounted(etcd: Installation) -> None:
                 flag,
             ),
         )
+
+
+def _lost_with_container(etcd: Installation) -> list[str]:
+    return [name for name in ("data-dir", "wal-dir") if name in etcd.unmounted]
 
 
 def _is_missing(path: Path) -> bool:

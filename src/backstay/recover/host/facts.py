@@ -46,11 +46,11 @@ from backstay.host.pod import PodHost
 from backstay.recover.host.admin_kubeconfig import why_kubectl_fails
 from backstay.recover.host.eligibility import (
     choose_etcd,
-    refuse_absent_disk,
     refuse_silent_mount,
     refuse_unmounted,
     refuse_unwritable,
 )
+from backstay.recover.host.intact_data import refuse_intact_data
 from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
 from backstay.recover.host.preflight import refuse_obstacles
 from backstay.runtime.clock import Clock
@@ -134,7 +134,7 @@ def gather_host(
     etcd = replace(etcd, credentials=credentials.with_defaults(etcd.credentials))
     refuse_unmounted(etcd)
     if shall_start and not skip_preflight:
-        refuse_absent_disk(etcd, host)
+        refuse_intact_data(etcd, host)
     assert etcd.data_dir is not None
     data_directory = etcd.data_dir.resolve()
     log_directory = _log_directory(etcd, data_directory)

@@ -1,0 +1,122 @@
+"""The signs that etcd's data is intact, and that etcd merely does not reach it. A restore would hide that data, or fail alike.
+
+`doctor` says "do not restore" for each of these signs, and `recover` stops at each. Changes nothing.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.host import Host
+from backstay.host.boot_mounts import absent_disk
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import Installation
+from backstay.host.member.find import read_log_in_time
+from backstay.host.member.interface import Obstacle
+from backstay.host.silent_mounts import WITH_SERVER, Mount, is_below
+from backstay.recover.bootstrap.survivors import end_of_log
+from backstay.snapshot.members import members_of
+from backstay.snapshot.opened import open_file
+from backstay.text.phrases import normalized, says
+
+UNSUPPORTED = ("no locks available", "errno 524", "sync / ... : invalid argument")
+"""etcd's messages on a file system that cannot lock or sync."""
+FAILED = (
+    "bad file descriptor",
+    "invalid argument",
+    "no such device",
+    "operation not supported",
+    "function not implemented",
+)
+OWN_FILES = (" wal", "wal:", "open database")
+"""One of `FAILED` means the same beside one of these words."""
+LOCKED = ("flocked by another process", "file already locked")
+"""These mean the same on a file system with a server."""
+
+
+def refuse_intact_data(etcd: Installation, host: Host) -> None:
+    """Raise `INSTALLATION_UNCLEAR` at the first sign."""
+    for where, (why, remedy) in _signs(etcd, host):
+        raise errors.INSTALLATION_UNCLEAR.error(
+            f"the state of etcd's data is unknown, because {why}",
+            where=str(where),
+            next_step=f"{remedy}, or add --skip-preflight",
+        )
+
+
+def unmounted_disk(host: Host, data_dir: Path, log_dir: Path | None) -> Path | None:
+    """The place at or above these directories where the host mounts a disk at boot, but has none now."""
+    directories = (path for directory in filter(None, (data_dir, log_dir)) for path in (directory, directory.resolve()))
+    return next(filter(None, (absent_disk(host, path) for path in directories)), None)
+
+
+def has_operating_system(data_dir: Path) -> bool:
+    """Whether the disk of a system is mounted in the place of etcd's. Device names can change at a boot."""
+    return all((data_dir / name).is_dir() for name in ("bin", "etc", "usr"))
+
+
+def newer_log(data_dir: Path, log_dir: Path | None, silent_mounts: Sequence[Mount]) -> Path | None:
+    """Another log of this member with newer entries. --wal-dir may have named that directory earlier."""
+    used = log_dir or data_dir / "member" / "wal"
+    others = _logs_near(data_dir, used, silent_mounts)
+    if not others:
+        return None
+    own = end_of_log(used)
+    ids = {own.owner.node_id, *_member_ids(data_dir)} - {0}
+    for folder in others:
+        found = end_of_log(folder)
+        # Compare the index, and not the term: an empty new log has a later term, but begins with index 1.
+        if found.owner.node_id in ids and found.last.index > own.last.index:
+            return folder
+    return None
+
+
+def _signs(etcd: Installation, host: Host) -> Iterator[tuple[Path, Obstacle]]:
+    data_dir = etcd.data_dir
+    assert data_dir is not None
+    if point := unmounted_disk(host, data_dir, etcd.wal_dir):
+        mount = (
+            "stop etcd, mount the disk, and start etcd: the data may be intact. If that disk is lost, remove its line "
+            "from /etc/fstab or its mount unit"
+        )
+        yield point, Obstacle("its disk is not mounted", mount)
+    if has_operating_system(data_dir):
+        yield data_dir, Obstacle("a disk with an operating system is mounted in its place", "mount etcd's disk instead")
+    if log := newer_log(data_dir, etcd.wal_dir, host.silent_mounts()):
+        why = "a newer write-ahead log of this member is in another directory"
+        yield log, Obstacle(why, "set --wal-dir to that directory")
+    if _has_unsuitable_file_system(etcd, data_dir, host):
+        yield data_dir, Obstacle("etcd cannot work on its file system", "copy the data directory to a local disk")
+
+
+def _has_unsuitable_file_system(etcd: Installation, data_dir: Path, host: Host) -> bool:
+    """Whether etcd has last ended for that reason."""
+    log = None if is_locked(data_dir / "member" / "snap" / "db") else read_log_in_time(host, etcd)
+    if log is None:
+        return False
+    words = normalized(log.last_words)
+    disk = host.disk(data_dir)
+    has_server = disk is not None and WITH_SERVER.match(disk.file_system) is not None
+    is_own_failure = says(FAILED, words) and says(OWN_FILES, words)
+    return says(UNSUPPORTED, words) or is_own_failure or (has_server and says(LOCKED, words))
+
+
+def _logs_near(data_dir: Path, used: Path, silent_mounts: Sequence[Mount]) -> list[Path]:
+    folders = {data_dir / "member" / "wal"}
+    for parent in {data_dir, data_dir.parent, used.parent}:
+        with contextlib.suppress(OSError):
+            children = (child for child in parent.iterdir() if not is_below(child, silent_mounts))
+            folders.update(child for child in children if any(child.glob("*.wal")))
+    return sorted(folders - {used})
+
+
+def _member_ids(data_dir: Path) -> set[int]:
+    try:
+        with open_file(data_dir / "member" / "snap" / "db") as store:
+            return {member.id for member in members_of(store)}
+    except (BackstayError, OSError):
+        return set()
