@@ -17,7 +17,7 @@ from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_sample
 from backstay.doctor.vitals.member import HOUR
-from backstay.errors.findings import Finding, FindingKind
+from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.etcd.connection_options import share_an_endpoint
 from backstay.snapshot.hash_history import HashHistory
 from backstay.text.values import hex_id
@@ -91,7 +91,8 @@ def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> Outcome:
 def _troubles(facts: Facts, hashes: HashHistory) -> Iterator[tuple[Finding, float]]:
     """Each finding, with the seconds for which it must last."""
     for check in (disk.space, quota.quota, quota.alarms, tls.certificates):
-        yield from ((finding, 0) for finding in check.examine(facts) if finding.code in _OF_HOST | _OF_DATABASE)
+        found = (finding for finding in check.examine(facts) if finding.severity is not Severity.NOTE)
+        yield from ((finding, 0) for finding in found if finding.code in _OF_HOST | _OF_DATABASE)
     yield from ((finding, ABSENCE_SECONDS) for finding in _absences(facts))
     yield from _refusals(facts)
     yield from ((finding, 0) for finding in _differences(facts, hashes))

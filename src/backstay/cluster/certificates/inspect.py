@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from ipaddress import ip_address
 from pathlib import Path
@@ -20,6 +20,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from backstay.cluster.certificates.generate import is_issued_by
 
 SIZE_LIMIT_BYTES = 1 << 20
+AUTHORITY = "certificate authority"
 
 _PURPOSES = (("server", ExtendedKeyUsageOID.SERVER_AUTH), ("client", ExtendedKeyUsageOID.CLIENT_AUTH))
 
@@ -64,6 +65,8 @@ class CertificatePaths:
     key: Path | None = None
     authority: Path | None = None
     wanted_names: frozenset[str] = frozenset()
+    signed: tuple[Path, ...] = ()
+    """For a bundle of authorities: the certificates that it has to vouch for."""
 
 
 def read(paths: CertificatePaths) -> CertificateFile:
@@ -78,6 +81,8 @@ def read(paths: CertificatePaths) -> CertificateFile:
         return CertificateFile(paths.certificate, paths.what, problem.strerror or str(problem))
     except ValueError as problem:
         return CertificateFile(paths.certificate, paths.what, f"it is not a PEM certificate ({problem})")
+    if paths.what == AUTHORITY:
+        certificate = _authority_in_use([certificate, *chain], paths.signed)
     return CertificateFile(
         path=paths.certificate,
         what=paths.what,
@@ -125,7 +130,32 @@ def paths_from_flags(
             )
         )
     authorities = dict.fromkeys(flags[name] for name in ("trusted-ca-file", "peer-trusted-ca-file") if name in flags)
-    return found + [CertificatePaths("certificate authority", path) for path in authorities]
+    return with_signed([*found, *(CertificatePaths(AUTHORITY, path) for path in authorities)])
+
+
+def with_signed(all_paths: Sequence[CertificatePaths]) -> list[CertificatePaths]:
+    """`all_paths`, in which each authority lists the others that it has to vouch for."""
+    return [
+        replace(paths, signed=tuple(one.certificate for one in all_paths if one.authority == paths.certificate))
+        for paths in all_paths
+    ]
+
+
+def _authority_in_use(bundle: Sequence[x509.Certificate], signed: Sequence[Path]) -> x509.Certificate:
+    """The authority of a bundle whose dates matter. After a change of the CA, the replaced one often stays in the file.
+
+    For each of the `signed` certificates, that is its issuer with the latest end. Of these, the first to end counts.
+    """
+
+    def end(certificate: x509.Certificate) -> datetime:
+        return certificate.not_valid_after_utc
+
+    needed = []
+    for path in signed:
+        with contextlib.suppress(OSError, ValueError):  # also if no authority has signed it; its own check says so
+            chain = x509.load_pem_x509_certificates(_bytes(path))
+            needed.append(max((one for one in bundle if is_trusted(chain, [one])), key=end))
+    return min(needed, key=end) if needed else max(bundle, key=end)
 
 
 def _bytes(path: Path) -> bytes:

@@ -246,7 +246,7 @@ def _certificate_obstacles(
     if etcd.credentials.cert:
         certificate_paths.append(CertificatePaths("client certificate", Path(etcd.credentials.cert)))
     if etcd.credentials.cacert:
-        others = (*others, CertificatePaths("certificate authority", Path(etcd.credentials.cacert)))
+        others = (*others, CertificatePaths(certificate_files.AUTHORITY, Path(etcd.credentials.cacert)))
     known = {paths.certificate for paths in certificate_paths}
     certificate_paths += [paths for paths in others if paths.certificate not in known]
     renew = (
