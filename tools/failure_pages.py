@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from backstay.doctor import signatures
-from backstay.doctor.priority import RULES
+from backstay.doctor.rules import RULES
 
 DIRECTORY = Path("docs/guide/failures")
 BEGIN, END = "<!-- findings: written by tools/failure_pages.py -->", "<!-- end of the findings -->"

@@ -270,7 +270,8 @@ def test_every_answer_fits_on_one_screen() -> None:
         lines = as_text(make(), doctor_units.said(make()), None, verbose=False).splitlines()
         assert len(lines) <= 15, code
         assert all(len(line) <= 100 for line in lines if not line.startswith("NEXT")), code
-        assert not any(line.endswith(" ...") for line in lines), f"the advice for {code} is cut"
+        prose = [line for line in lines if "  " not in line[len("CAUSE: ") :]]  # a link has one line, however long
+        assert not any(line.endswith(" ...") for line in prose), f"the advice for {code} is cut"
 
 
 def test_every_answer_is_a_harmless_command_or_says_what_a_person_must_do() -> None:

@@ -103,6 +103,7 @@ def diagnosed(
         return 200 if answers is None else 500
 
     monkeypatch.setattr("backstay.host.api_server_readiness.readiness", readiness)
+    monkeypatch.setattr("backstay.doctor.probes.api_server.failed_checks", lambda port, address: ())
     if answers is not None:
         monkeypatch.setattr(members, "ask", lambda options, clock: answers)
     discovery = discover(host.root)
@@ -360,7 +361,7 @@ def test_a_copy_of_a_manifest_is_named_before_it_runs(
 @pytest.mark.parametrize(
     ("layout", "command"),
     [
-        ("kubeadm", "sudo backstay recover"),
+        ("kubeadm", "sudo systemctl start kubelet   # a recovery needs the kubelet"),
         ("systemd", "sudo backstay recover"),
         ("k3s-etcd", "sudo backstay recover --from DATA"),
         ("rke2", "sudo backstay recover --from DATA"),

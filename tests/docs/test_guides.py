@@ -12,7 +12,7 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.cli.commands.explain.etcd_messages import MESSAGES
-from backstay.doctor.priority import RULES
+from backstay.doctor.rules import RULES
 from backstay.lab.definition import NAMES
 from tests.docs.guide_runner import Session, command_lines, commands_in_sentences, copied_words, difference, sessions
 from tests.docs.guide_scenes import SCENES, scene

@@ -4,8 +4,9 @@
     subjects/    one subject a file: its findings, the checks that report them, and its rules with their advice
     vitals/      the metrics and the recent log of an etcd that serves, and the rules that say why it is slow
     signatures   the messages in logs that prove a finding; `backstay explain` reads the same table
-    priority     the order of all rules: a cause comes before its consequences
-    diagnosis    the first rule that applies; an all-clear also needs the verdict on the cluster
+    rules        all rules, by link, and the faults that they find
+    chain        the links that a request needs, and the walk down to the cause; `link_states` shows them
+    diagnosis    that cause with its advice; an all-clear also needs the verdict on the cluster
     recovery     that verdict as advice; `cluster_state` turns the facts into its input
     repairs/     repairs as data, and the executor of `--fix` and `--undo`
 

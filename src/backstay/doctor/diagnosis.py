@@ -1,4 +1,4 @@
-"""Derives one cause and one next step from many findings: the first rule of `priority` whose findings exist.
+"""Derives one cause and one next step from many findings: `rules` turns them into faults, and `chain` chooses one.
 
 The rules find a cause on this machine. Whether the cluster is healthy is decided by `verdict` alone, so an all-clear needs both.
 """
@@ -12,19 +12,21 @@ from typing import assert_never
 
 from backstay.doctor import recovery
 from backstay.doctor.accepted_warnings import is_accepted
+from backstay.doctor.chain import Fault, Link, Role, find_cause
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.evidence import Background, Traces, evidence_beside, has_fast_disk, past_of, traces_of, unread_of
 from backstay.doctor.facts import Facts
-from backstay.doctor.priority import OF_STALLS, RULES, SYMPTOMS, order_for
+from backstay.doctor.link_states import LinkState, link_states
 from backstay.doctor.repairs.steps import Repair
-from backstay.doctor.rule import Advice, Check, Decision, Rule
+from backstay.doctor.rule import Advice, Check, Decision
+from backstay.doctor.rules import CONSEQUENCES, RULES, ProvenFault, find_faults
 from backstay.doctor.subjects import backups, disk, installation, members, network, quorum, quota, releases, stalls, tls
 from backstay.doctor.vitals.member import Vitals
-from backstay.doctor.vitals.symptoms import Sign, find_symptoms
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known, selecting
-from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, options, suggest
+from backstay.errors.suggest import NO_COMMAND, OWN, ROUTINE, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown
+from backstay.host.service_commands import ServiceManager
 from backstay.recover.host.reachability import OPEN_THE_PORTS
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe, describe_links
@@ -34,6 +36,8 @@ NONE = "none"
 UNKNOWN = stalls.unstable.cause
 CAUSES = frozenset(rule.cause for rule in RULES)
 
+_BLOCK_A_RECOVERY = ("image-missing", "kubelet-fails", "disk-full", "disk-read-only", "inodes-gone", "database-locked")
+_BLOCK_A_START = ("settings-wrong", "owner-wrong", "out-of-memory", "port-taken")
 _MEMBER_LIST = suggest(OWN, "sudo backstay ctl member list -w table")
 
 
@@ -61,6 +65,9 @@ class Diagnosis:
     """Whether a probe of this host has given no result, on which the cause or the advice depends."""
     accepted: tuple[Finding, ...] = ()
     """The warnings that a person has accepted. They are not among the `findings`."""
+    fault: Fault | None = None
+    """The place of the cause in the chain; None without a cause."""
+    links: tuple[LinkState, ...] = ()
 
     @property
     def sentence(self) -> str:
@@ -100,7 +107,7 @@ def background_for(
         disks = ["disk speed"] if members and all(map(has_fast_disk, members)) else []
         unread = tuple(unread_of(members, members))
         return replace(background, recent=past_of(members), fine=(*disks, *fine), unread=unread)
-    if cause in (NONE, *(rule.cause for rule in OF_STALLS)):
+    if cause in (NONE, *(cause.value for cause in stalls.KINDS)):
         local = [member for member in members if member.is_local]
         return replace(background, recent=past_of(members), unread=tuple(unread_of(members, local or members)))
     return background  # an outage has had stalls too, which are no news
@@ -123,61 +130,69 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
     codes = {finding.code for finding in findings}
     if facts.survivors:  # the user gave lines of `recover --look`, so most members are lost
         summary, given = recovery.from_survivors(facts)
-        return _advised(Diagnosis("quorum-lost", summary, findings), given, codes & SYMPTOMS)
+        return _advised(
+            Diagnosis("quorum-lost", summary, findings), recovery.checked(given, facts), codes & CONSEQUENCES
+        )
     if facts.blocked is not None and disk.CHECKS_UNFINISHED.code in codes:
         unfinished = Diagnosis(disk.CHECKS_UNFINISHED.code, "doctor could not finish its checks in time", findings)
-        return _advised(unfinished, facts.blocked, codes)
+        return _advised(replace(unfinished, fault=Fault(link=Link.HOST, role=Role.TIMEOUT)), facts.blocked, codes)
     if facts.upgrade_to and facts.blocked is None:
         return _of_upgrade(findings, facts)
-    stalled = _of_stalls(findings, facts)
-    for rule in order_for(facts):
-        proofs = (finding for kind in rule.proven_by for finding in findings if finding.code == kind.code)
-        if (proof := next(proofs, None)) is not None and all(kind.code in codes for kind in rule.needs):
-            if stalled is not None and _is_explained_by_vitals(rule, proof, facts):
-                return stalled
-            return _by_rule(rule, proof, findings, facts)
+    faults = find_faults(findings, facts)
+    diagnosis = _by_chain(_obstacles_to_resume(faults, facts) or faults, findings, facts, checks_members=checks_members)
+    return replace(diagnosis, links=link_states(faults, facts))
+
+
+def _obstacles_to_resume(faults: Sequence[ProvenFault], facts: Facts) -> list[ProvenFault]:
+    """The faults outside the data that keep the etcd of an unfinished recovery from starting. `--resume` would only fail."""
+    if facts.open_recovery != "--resume" or facts.open_repair:
+        return []
+    blocking = (*_BLOCK_A_RECOVERY, *(_BLOCK_A_START if facts.revision else ()))
+    return [fault for fault in faults if fault.rule.cause in blocking]
+
+
+def _by_chain(
+    faults: Sequence[ProvenFault], findings: tuple[Finding, ...], facts: Facts, *, checks_members: bool
+) -> Diagnosis:
+    unexplained = None
+    if all(fault.role is Role.DELAY for fault in faults):  # then no rule has found an outage, but there may be one
+        unexplained = _of_error_without_rule(findings)
+        if unexplained is None and checks_members:
+            unexplained = next(_unhealthy_clusters(findings, facts), None)
+    others = [unexplained.fault] if unexplained is not None and unexplained.fault is not None else []
+    cause = find_cause([*faults, *others])
+    if isinstance(cause, ProvenFault):
+        return _by_rule(cause, findings, facts)
+    return unexplained or _without_cause(findings, facts)
+
+
+def _of_error_without_rule(findings: tuple[Finding, ...]) -> Diagnosis | None:
+    """Such an error, like a damaged backup, stops no request."""
     worst = max(findings, key=_importance, default=None)
-    if worst is not None and worst.severity is Severity.ERROR:
-        return _advised(
-            Diagnosis(worst.code, worst.sentence, findings), Decision(worst.remedy, _explain(worst)), {worst.code}
-        )
-    unhealthy = next(_unhealthy_clusters(findings, facts), None)
-    if unhealthy is not None and checks_members:
-        return stalled if stalled is not None and _is_late_answer(unhealthy, facts) else unhealthy
-    return stalled or _without_cause(findings, unhealthy.proof if unhealthy is not None else None, facts)
+    if worst is None or worst.severity is not Severity.ERROR:
+        return None
+    diagnosis = Diagnosis(worst.code, worst.sentence, findings, fault=Fault(link=Link.HOST, role=Role.RISK))
+    return _advised(diagnosis, Decision(worst.remedy, _explain(worst)), {worst.code})
 
 
-def _is_explained_by_vitals(rule: Rule, proof: Finding, facts: Facts) -> bool:
-    """A slow member misses a deadline. One that runs, but is out of files, accepts no connection."""
-    is_running = rule is quorum.unreachable and proof.severity is Severity.WARNING
-    return rule is quorum.slow or (
-        is_running and any(one.sign is Sign.OPEN_FILES for one in find_symptoms(facts.vitals))
-    )
-
-
-def _is_late_answer(unhealthy: Diagnosis, facts: Facts) -> bool:
-    """A slow member that misses one deadline seems not to serve, although all members are up and have a leader."""
-    are_all_up = facts.live is not None and len(facts.vitals) >= len(facts.live.members)
-    is_warning = unhealthy.proof is not None and unhealthy.proof.severity is Severity.WARNING
-    return unhealthy.cause == UNKNOWN and is_warning and are_all_up
-
-
-def _of_stalls(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis | None:
-    proven = ((rule, finding) for finding in findings for rule in OF_STALLS if finding.code == rule.proven_by[0].code)
-    return next((_by_rule(rule, proof, findings, facts) for rule, proof in proven), None)
-
-
-def _without_cause(findings: tuple[Finding, ...], unhealthy: Finding | None, facts: Facts) -> Diagnosis:
+def _without_cause(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     warning = main_warning(findings)
-    if unhealthy is not None:
-        summary = f"These checks have found no cause, but {unhealthy.evidence}."
+    unhealthy = next(_unhealthy_clusters(findings, facts), None)
+    if unhealthy is not None and unhealthy.proof is not None:
+        summary = f"These checks have found no cause, but {unhealthy.proof.evidence}."
     elif facts.stored is not None and not _has_verdict(facts):
         summary = "No error was found in the files. doctor has not checked whether etcd runs."
     elif facts.own_answer is not None and facts.own_answer.is_proxy:
         summary = "etcd serves through this proxy, which hides its members. To check them, give their addresses to --endpoints."
     else:
         summary = all_clear(findings)
-    return Diagnosis(NONE, summary, findings, next_command=_explain(warning) if warning else NO_COMMAND)
+    return Diagnosis(NONE, summary, findings, next_command=_against(warning, facts) if warning else NO_COMMAND)
+
+
+def _against(warning: Finding, facts: Facts) -> Command:
+    if warning.code == tls.CLOCK_UNSYNCHRONIZED.code and facts.services is ServiceManager.SYSTEMD:
+        return suggest(ROUTINE, "sudo timedatectl set-ntp true")
+    return _explain(warning)
 
 
 def all_clear(findings: Sequence[Finding]) -> str:
@@ -224,7 +239,10 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
     """An answer for each etcd of this host whose verdict is not "healthy", although no rule has found a cause."""
 
     def answer(cause: str, summary: str, proof: Finding, given: Decision) -> Diagnosis:
-        return _advised(Diagnosis(cause, summary, tuple(dict.fromkeys((proof, *findings))), proof), given, {proof.code})
+        is_late = cause == UNKNOWN and proof.severity is Severity.WARNING and _are_all_up(facts)
+        fault = Fault(link=Link.QUORUM, role=Role.TIMEOUT if is_late else Role.SYMPTOM)
+        diagnosis = Diagnosis(cause, summary, tuple(dict.fromkeys((proof, *findings))), proof, fault=fault)
+        return _advised(diagnosis, given, {proof.code})
 
     if _has_verdict(facts) and (severity := _severity_of(verdict := decide(state := state_of(facts)))) is not None:
         links = describe_links(state.members)
@@ -252,6 +270,11 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
             found = quorum.NOT_HEALTHY.at(f"the etcd in {other.installation.data_dir}", describe(other.verdict))
             found, given = replace(found, severity=Severity.WARNING), recovery.examine_other_etcd(other.installation)
             yield answer(found.code, "Another etcd of this host is not healthy", found, given)
+
+
+def _are_all_up(facts: Facts) -> bool:
+    """Whether all members answer and have a leader. Then one that seems not to serve has only missed a deadline."""
+    return facts.live is not None and len(facts.vitals) >= len(facts.live.members)
 
 
 def _severity_of(verdict: verdicts.Verdict) -> Severity | None:
@@ -291,15 +314,18 @@ def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended:
     return replace(found[0], title=", and ".join(repair.title for repair in found), steps=steps) if found else None
 
 
-def _by_rule(rule: Rule, proof: Finding, findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
+def _by_rule(fault: ProvenFault, findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
+    rule = fault.rule
+    proof = fault.proof
     kind = next(kind for kind in rule.proven_by if kind.code == proof.code)
     summary = rule.summary(facts) if rule.summary is not None else kind.headline
     if facts.open_recovery == "--resume" and rule is not installation.recovery_open:
         summary += advice(". Afterwards, run `sudo backstay recover --resume`")
-    diagnosis = Diagnosis(rule.cause, summary, findings, proof)
-    explained = {kind.code for kind in (*rule.proven_by, *rule.needs, *rule.explains)} | SYMPTOMS
+    place = Fault(link=fault.link, role=fault.role, rank=fault.rank)  # without the rule, it can travel between hosts
+    diagnosis = Diagnosis(rule.cause, summary, findings, proof, fault=place)
+    explained = {kind.code for kind in (*rule.proven_by, *rule.needs, *rule.explains)} | CONSEQUENCES
     try:
-        given = rule.advise(facts, proof)
+        given = recovery.checked(rule.advise(facts, proof), facts)
     except (OSError, ValueError) as problem:  # a file that the repair would change is gone, or closed to this user
         given = Decision(proof.remedy, unknown=Unknown("whether doctor can repair this", str(problem)))
     return _advised(diagnosis, given, explained & {finding.code for finding in findings})

@@ -38,18 +38,14 @@ from backstay.host.member.processes import RemovedFile
 from backstay.host.service_commands import ServiceManager
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import NO_LOG, LogEnd, Survivor
+from backstay.recover.host.admin_kubeconfig import KubectlResult
+from backstay.recover.host.eligibility import can_replace_data
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import hex_id
 from backstay.verdict.state import FIRST_REVISION, ClusterState, DataHash
 from backstay.verdict.verdicts import Verdict
 
 _PODS = (InstallationKind.STATIC_POD, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
-_RECOVERABLE = (
-    InstallationKind.STATIC_POD,
-    InstallationKind.SYSTEMD,
-    InstallationKind.KUBEADM_FILES,
-    InstallationKind.STATEFULSET,
-)
 _WITHOUT_KUBERNETES = (
     InstallationKind.SYSTEMD,
     InstallationKind.CONTAINER,
@@ -232,6 +228,13 @@ class OtherEtcd(NamedTuple):
     verdict: Verdict
 
 
+class Refusal(NamedTuple):
+    """Why `recover` would refuse this host, and what it would advise."""
+
+    why: str
+    next_step: str
+
+
 class LargeKey(NamedTuple):
     """A key with the size of its value, and the file in which it was found."""
 
@@ -274,7 +277,18 @@ class ApiServerFacts:
     ready: int | None = None
     unit: str = ""
     trusts_etcd: bool | None = None
-    why_kubectl_fails: str = ""
+    failed_checks: tuple[str, ...] = ()
+    """The checks that /readyz names as failed."""
+    log: Log | None = None
+    """The end of its log, unless it works."""
+    starter: UnitState | None = None
+    """The state of its unit or of the kubelet, if it does not run."""
+    kubectl: KubectlResult | None = None
+
+    @property
+    def why_kubectl_fails(self) -> str:
+        """Empty if kubectl works, or was not tried."""
+        return self.kubectl.problem if self.kubectl is not None else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -313,6 +327,9 @@ class Facts:
     expired_kubelet_certificate: ClientCertificate | None = None
     outdated_pods: tuple[str, ...] = ()
     """The static pods that have started before their certificates were renewed."""
+
+    refusal: Refusal | None = None
+    """What `recover` says about this host. It is asked only if the cluster is not healthy."""
 
     # The machine
     machine: str = ""
@@ -430,19 +447,24 @@ class Facts:
         return self.data_dir if self.discovery is not None and self.discovery.selector else None
 
     @property
+    def has_several_etcds(self) -> bool:
+        """Whether `recover` needs --data-dir on this host."""
+        found = self.discovery.found if self.discovery is not None else ()
+        return sum(etcd.data_dir is not None for etcd in found) > 1
+
+    @property
     def is_data_unmounted(self) -> bool:
         """Whether etcd's data exists only inside its container."""
         return self.installation is not None and "data-dir" in self.installation.unmounted
 
     @property
     def is_recoverable(self) -> bool:
-        """Whether `recover` can replace the data of this etcd."""
+        """Whether `recover` works with an installation of this kind. `refusal` says whether it accepts the host now."""
         etcd = self.installation
-        if etcd is not None and etcd.container:
-            return not self.is_data_unmounted and not etcd.stop_problem
-        if etcd is not None and etcd.kind is InstallationKind.MANUAL:
-            return etcd.member_count == 1 and not self.peers
-        return etcd is not None and etcd.kind in _RECOVERABLE
+        if etcd is None or (etcd.kind is InstallationKind.MANUAL and (etcd.member_count > 1 or self.peers)):
+            return False
+        # A host that stands by has no manifest.
+        return can_replace_data(etcd) or etcd.kind is InstallationKind.KUBEADM_FILES
 
     @property
     def is_pod(self) -> bool:

@@ -10,15 +10,20 @@ from pathlib import Path
 from typing import assert_never
 
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.facts import Facts, Part, RestoreSource, StoredFacts
+from backstay.doctor.facts import Facts, Part, Refusal, RestoreSource, StoredFacts
+from backstay.doctor.repairs.settings import Draft
 from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
-from backstay.doctor.service import doctor_on, etcd_log, is_pod_address, restart_steps
+from backstay.doctor.service import DOCTOR, doctor_on, etcd_log, is_pod_address, restart_steps
 from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.history.holds import KeptBackup, LossFinding
+from backstay.host import UnitState
+from backstay.host.bootstrap_guard_manifest import EXISTING, STATE, is_guarded
+from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
+from backstay.host.service_commands import control
 from backstay.recover.bootstrap.survivors import NO_LOG, Survivor
 from backstay.recover.distributions import Distribution, distribution_of, stop_command
 from backstay.recover.host.eligibility import why_k0s_needs_steps
@@ -67,6 +72,42 @@ def restore(facts: Facts) -> Advice:
             return _choose_data(own, state, facts)
         case _:
             assert_never(verdict)
+
+
+def checked(given: Advice, facts: Facts) -> Advice:
+    """`given`, unless it begins a recovery that `recover` would refuse; then the step that `recover` needs first."""
+    command = given.look if isinstance(given, Decision) else given
+    if facts.refusal is None or not isinstance(command, Command) or not _begins_recovery(command):
+        return given
+    is_kubelet_stopped = not isinstance(facts.units, Unknown) and facts.units.get(KUBELET) is UnitState.INACTIVE
+    if facts.is_pod and is_kubelet_stopped and (step := _start_kubelet(facts)) is not None:
+        return step
+    return Decision(before_recovery(facts.refusal))
+
+
+def before_recovery(refusal: Refusal) -> str:
+    """The task for a person whose host `recover` would refuse."""
+    return advice("a recovery cannot begin yet: {}. First, {}", refusal.why, refusal.next_step)
+
+
+def _begins_recovery(command: Command) -> bool:
+    """On this host. Looking, standing by, and ending earlier work need no start of etcd."""
+    names = command.option_names
+    only_stands_by = "--stand-by" in names and names.isdisjoint(("--from", "--gone"))
+    is_other_work = only_stands_by or not names.isdisjoint(("--look", "--leave", "--resume", "--rollback"))
+    return command.runs("recover") and not command.is_remote and not is_other_work
+
+
+def _start_kubelet(facts: Facts) -> Advice | None:
+    """The kubelet starts etcd too. That is harmless only if etcd cannot serve: neither an empty cluster, nor its old data."""
+    if facts.has_no_data and not is_guarded(facts.flags) and facts.installation is not None:
+        draft = Draft(facts.root, facts.installation)
+        title = "keep etcd from creating an empty cluster, before the kubelet starts for the recovery"
+        return Repair(title, draft.steps) if draft.change({STATE: EXISTING}) else None
+    if facts.has_no_data or _is_damaged(facts):
+        start = control(facts.services, "start", KUBELET.removesuffix(".service"))
+        return fragment("{}", start, note=advice("a recovery needs the kubelet; afterwards, run `{}` again", DOCTOR))
+    return None
 
 
 def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
@@ -469,8 +510,7 @@ def _with_options(source: RestoreSource) -> Command:
 
 def _which_etcd(facts: Facts) -> Command:
     """The option that selects one of two etcds."""
-    found = [etcd for etcd in facts.discovery.found if etcd.data_dir is not None] if facts.discovery is not None else []
-    return options("--data-dir", [facts.data_dir] if len(found) > 1 and facts.data_dir is not None else [])
+    return options("--data-dir", [facts.data_dir] if facts.has_several_etcds and facts.data_dir is not None else [])
 
 
 def _on(survivor: Survivor, facts: Facts, command: Command) -> Command:

@@ -1,4 +1,4 @@
-"""The types of a subject. A check turns facts into findings; a rule names the cause that a finding proves, and gives the advice.
+"""The types of a subject. A check turns facts into findings; a rule names a cause, its link in the chain, and the advice.
 
 Advice has one of four forms, none of which can do harm if the diagnosis is wrong:
 
@@ -11,9 +11,10 @@ Advice has one of four forms, none of which can do harm if the diagnosis is wron
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from dataclasses import KW_ONLY, dataclass
+from typing import NamedTuple, TypeAlias, TypedDict, Unpack
 
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Repair
 from backstay.errors.findings import Finding, FindingKind
@@ -45,17 +46,31 @@ Adviser: TypeAlias = Callable[[Facts, Finding], Advice]
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A cause, proven by one finding of `proven_by` together with all of `needs`. It also `explains` further findings.
+    """A cause in one `link`, proven by one finding of `proven_by` together with all of `needs`, `when` the facts fit.
 
-    Without a `summary`, the first sentence of the finding's meaning is the summary.
+    It also `explains` further findings. Without a `summary`, the first sentence of the finding's meaning is the summary.
     """
 
+    link: Link
     cause: str
     proven_by: tuple[FindingKind, ...]
     advise: Adviser
+    _: KW_ONLY
+    role: Role | Callable[[Facts, Finding], Role] = Role.CAUSE
     summary: Callable[[Facts], str] | None = None
     needs: tuple[FindingKind, ...] = ()
+    when: Callable[[Facts], bool] | None = None
     explains: tuple[FindingKind, ...] = ()
+
+
+class _Details(TypedDict, total=False):
+    """The optional fields of `Rule`."""
+
+    role: Role | Callable[[Facts, Finding], Role]
+    summary: Callable[[Facts], str]
+    needs: tuple[FindingKind, ...]
+    when: Callable[[Facts], bool]
+    explains: tuple[FindingKind, ...]
 
 
 def check(name: str, subject: str) -> Callable[[Examine], Check]:
@@ -63,17 +78,13 @@ def check(name: str, subject: str) -> Callable[[Examine], Check]:
     return lambda examine: Check(name, subject, examine)
 
 
-def rule(
-    cause: str,
-    *proven_by: FindingKind,
-    summary: Callable[[Facts], str] | None = None,
-    needs: tuple[FindingKind, ...] = (),
-    explains: tuple[FindingKind, ...] = (),
-) -> Callable[[Adviser], Rule]:
+def rule(link: Link, cause: str, *proven_by: FindingKind, **details: Unpack[_Details]) -> Callable[[Adviser], Rule]:
     """Make a function the advice of a rule. It gets the facts, and the finding that proves the cause."""
-    return lambda advise: Rule(cause, proven_by, advise, summary, needs, explains)
+    return lambda advise: Rule(link, cause, proven_by, advise, **details)
 
 
-def manual(cause: str, *proven_by: FindingKind, look: Callable[[Facts], Command]) -> Rule:
+def manual(
+    link: Link, cause: str, *proven_by: FindingKind, look: Callable[[Facts], Command], **details: Unpack[_Details]
+) -> Rule:
     """A rule whose advice is the remedy of its finding, which a person carries out."""
-    return Rule(cause, proven_by, lambda facts, proof: Decision(proof.remedy, look(facts)))
+    return Rule(link, cause, proven_by, lambda facts, proof: Decision(proof.remedy, look(facts)), **details)

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import contextlib
 import math
+import re
 import ssl
 from collections.abc import Mapping
 from http import HTTPStatus
 from pathlib import Path
 
-from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
+from backstay.https.connection import HTTP_FAILURES, HttpResponse, http_connection, send_once
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 
@@ -31,6 +32,9 @@ While it starts, an API server also refuses everybody until it has read its role
 `CLOSED_SECONDS`.
 """
 CLOSED_SECONDS = 15.0
+
+_REPORT_BYTES = 16 << 10
+_FAILED_CHECK = re.compile(r"^\[-\]([\w/.-]+) failed", re.MULTILINE)
 
 
 class Refusals:
@@ -83,6 +87,17 @@ def readiness(
 
     `certificate` is a client certificate, with its key beside it as NAME.key. It is left out if it cannot be read.
     """
+    response = _ask(port, address, seconds, certificate=certificate, limit=0)
+    return response.status if response is not None else None
+
+
+def failed_checks(port: int, address: str) -> tuple[str, ...]:
+    """The names of the checks that /readyz reports as failed, such as `etcd`; none if it gives no such answer in time."""
+    response = _ask(port, address, ANSWER_SECONDS, certificate=None, limit=_REPORT_BYTES)
+    return tuple(_FAILED_CHECK.findall(response.body.decode(errors="replace"))) if response is not None else ()
+
+
+def _ask(port: int, address: str, seconds: float, *, certificate: Path | None, limit: int) -> HttpResponse | None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default context would load all CAs of the system
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE  # this checks only whether the server runs, not its identity
@@ -91,6 +106,6 @@ def readiness(
             context.load_cert_chain(certificate, certificate.with_suffix(".key"))
     connection = http_connection(address, port, timeout=seconds, tls=context)
     try:
-        return send_once(connection, "GET", "/readyz", limit=0).status
+        return send_once(connection, "GET", "/readyz", limit=limit)
     except HTTP_FAILURES:
         return None

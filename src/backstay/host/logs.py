@@ -11,6 +11,8 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import NamedTuple
 
+from backstay.text.plural import counted
+
 LONGEST = 300
 """Longer messages are cut after this number of characters."""
 SHORT_LIFE_SECONDS = 600
@@ -34,6 +36,9 @@ _ERROR = re.compile(
 _NO_ERROR = re.compile(r"setting up serving from embedded etcd failed|use of closed network|No such container")
 """etcd logs the first two when a signal ends it, and docker the last when a unit deletes a container that does not exist."""
 _FAILED = re.compile(r"Main process exited, code=(?:exited, status=[1-9]|dumped)")
+_EXIT = re.compile("Main process exited")
+_FATAL_OF_KUBERNETES = re.compile(r'^Error: |^F\d{4} |"command failed"')
+_KLOG_HEADER = re.compile(r"^[EF]\d{4} [^]]*\] ")
 _OF_SYSTEMD = re.compile(r"^(?:Start|Stopp|Failed to start|\S+\.service: )")
 _ORDERLY_END = re.compile(r"received (?:\w+ )?signal[;,] shutting down|^Stopping ")
 _CLOSES = re.compile(r"closing etcd server|permanently removed")
@@ -81,6 +86,8 @@ class Log:
     has_served: bool = False
     undated: int = 0
     modified: datetime | None = None
+    restarts: int = 0
+    """How often the kubelet or systemd has started the program again."""
 
     def is_older(self, number: int, moment: datetime) -> bool:
         """Whether a line is known to be older than `moment`.
@@ -100,13 +107,30 @@ class Log:
         before = [number for number in numbers if number < failed and not _OF_SYSTEMD.search(self.lines[number])]
         return self.quote((errors or before)[0]) if errors or before else ""
 
+    @property
+    def last_words(self) -> str:
+        """How a program that is down has ended: its own error, else its supervisor's report or a signal; "" if unknown."""
+        for is_telling in (_FATAL_OF_KUBERNETES.search, is_error, _EXIT.search):
+            if line := next(filter(is_telling, reversed(self.lines)), ""):
+                return _KLOG_HEADER.sub("", message_of(line))
+        return "a signal has stopped it" if any(map(_ORDERLY_END.search, self.lines)) else ""
+
+    @property
+    def ending(self) -> str:
+        """How often a program that is down was restarted, and how it has last ended; "" if neither is known."""
+        restarts = max(self.restarts, sum(BEGINS.search(line) is not None for line in self.lines) - 1)
+        parts = (counted(restarts, "restart") if restarts else "", self.last_words)
+        return "; ".join(filter(None, parts))
+
+    def since(self, moment: datetime) -> Log:
+        """Without the lines that are known to be older than `moment`."""
+        older = (number + 1 for number, time in enumerate(self.times) if time is not None and time < moment)
+        first = max(older, default=0)
+        return Log(self.place, self.lines[first:], self.times[first:])
+
     def error_since(self, moment: datetime) -> str:
         """Like `last_error`, without older lines. Without an error, a warning counts: a failed connection is only that."""
-        moment = moment.replace(microsecond=0)
-        first = max(
-            (number + 1 for number, time in enumerate(self.times) if time is not None and time < moment), default=0
-        )
-        recent = Log(self.place, self.lines[first:], self.times[first:])
+        recent = self.since(moment.replace(microsecond=0))
         warnings = [
             number for number, line in enumerate(recent.lines) if '"error":' in line and not _NO_ERROR.search(line)
         ]
@@ -118,7 +142,7 @@ class Log:
         return (f"{written:%Y-%m-%d %H:%M} UTC: " if written is not None else "") + message_of(self.lines[number])
 
 
-def parse_log(place: str, raw_lines: Sequence[str], modified: datetime | None = None) -> Log:
+def parse_log(place: str, raw_lines: Sequence[str], modified: datetime | None = None, restarts: int = 0) -> Log:
     """The part of a log that can explain a failure. Lines from before etcd last served prove nothing."""
     plain = [plain_line(line) for line in raw_lines]
     first = max((number + 1 for number, line in enumerate(plain) if SERVES in line), default=0)
@@ -141,6 +165,7 @@ def parse_log(place: str, raw_lines: Sequence[str], modified: datetime | None = 
         has_served=first > 0,
         undated=undated,
         modified=modified,
+        restarts=restarts,
     )
 
 

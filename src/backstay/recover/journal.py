@@ -39,6 +39,7 @@ from backstay.recover.journal_lines import Journal
 from backstay.recover.states import (
     IN_ROLLBACK,
     ON_STANDBY,
+    UNFINISHED,
     State,
     Task,
     task_of,
@@ -84,6 +85,11 @@ class RecoveryJournal(Journal):
         """A time at which other processes could read this journal. `began` is earlier: a slow disk may take seconds to store it."""
         first_step = (datetime.fromisoformat(line["at"]) for line in self._lines[1:2] if line["kind"] == "began")
         return max((self.began, *first_step))
+
+    @property
+    def has_stopped_control_plane(self) -> bool:
+        """Whether the control plane is stopped by this plan: to stand by, or because the recovery is unfinished."""
+        return self.state in UNFINISHED | ON_STANDBY
 
     def ended(self, step: str) -> datetime | None:
         """The time at which `step` was done; None if it is not done yet."""

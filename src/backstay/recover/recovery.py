@@ -169,7 +169,7 @@ class Recovery:
     def stopped(self) -> HostPlan | None:
         """The plan that has stopped the control plane, to stand by or in an unfinished recovery; None if the control plane runs."""
         journal = self._newest()
-        if journal is not None and journal.state in UNFINISHED | ON_STANDBY:
+        if journal is not None and journal.has_stopped_control_plane:
             return journal.plan
         return None
 

@@ -1,15 +1,16 @@
-"""`doctor --hosts`: each host examines itself, and the verdict on their members says whose cause is that of the cluster."""
+"""`doctor --hosts`: each host examines itself. The verdict on their members, and a walk over their causes, give one answer."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import assert_never
 
 from backstay.doctor.accepted_warnings import is_accepted
+from backstay.doctor.chain import Fault, Link, Role, find_cause
 from backstay.doctor.checks import ALL
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.diagnosis import (
@@ -22,9 +23,10 @@ from backstay.doctor.diagnosis import (
     sound_subjects,
 )
 from backstay.doctor.evidence import Background, Traces, traces_of
-from backstay.doctor.facts import Facts
-from backstay.doctor.priority import RULES
+from backstay.doctor.facts import Facts, Refusal
+from backstay.doctor.link_states import LinkState, State, merge_links
 from backstay.doctor.probes.gather import Search, gather
+from backstay.doctor.recovery import before_recovery, listed
 from backstay.doctor.subjects import disk, network, quorum, stalls
 from backstay.doctor.subjects.installation import recovery_open
 from backstay.doctor.subjects.members import two_clusters
@@ -61,10 +63,12 @@ from backstay.verdict.verdicts import Conflict
 SERVES, RUNS, DOWN = "serves", "does not serve", "down"
 API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
 
-_UNEXPLAINED = (NONE, quorum.slow.cause, disk.CHECKS_UNFINISHED.code)
 _OF_THE_NETWORK = (quorum.lost.cause, network.blocked.cause)
 """The causes that a running member finds if only the other members are missing."""
-_ONLY_SYMPTOMS = (*_UNEXPLAINED, *_OF_THE_NETWORK, stalls.unstable.cause, quorum.NOT_HEALTHY.code)
+_ONLY_SYMPTOMS = (
+    *(NONE, quorum.slow.cause, disk.CHECKS_UNFINISHED.code),
+    *(*_OF_THE_NETWORK, stalls.unstable.cause, quorum.NOT_HEALTHY.code),
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,6 +105,10 @@ class HostDiagnosis:
     fine: tuple[str, ...] = ()
     traces: Traces | None = None
     is_unfinished: bool = False
+    fault: Fault | None = None
+    """The place of `cause` in the chain of this host; None if it has no cause, or could not be examined."""
+    links: tuple[LinkState, ...] = ()
+    refusal: Refusal | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,6 +122,13 @@ class ClusterDiagnosis:
     severity: Severity
     hosts: tuple[HostDiagnosis, ...]
     background: Background = field(default_factory=Background)
+    is_timeout: bool = False
+    """Whether the cause is only that something answers too late."""
+
+    @property
+    def links(self) -> tuple[LinkState, ...]:
+        """The links of all hosts, from kubectl down."""
+        return merge_links({row.host: row.links for row in self.hosts})
 
 
 def examine_host(
@@ -174,6 +189,9 @@ def examine_host(
         fine=sound_subjects(own_checks, facts),
         traces=traces_of(facts),
         is_unfinished=diagnosis.is_unfinished,
+        fault=diagnosis.fault,
+        links=diagnosis.links,
+        refusal=facts.refusal,
     )
 
 
@@ -261,13 +279,9 @@ def with_stalls(
     members = list({member.id: member for member, _ in views}.values())  # a member's own host knows most about it
     homes = {member.id: host for member, host in views if member.is_local}
     rows = {row.host: row for row in diagnosis.hosts}
-    for ailment in find_ailments(members):
-        # A member that stands still now and then, or is out of files, has looked unreachable to some hosts.
+    for ailment in sorted(find_ailments(members), key=lambda one: -stalls.LINKS[one.cause]):  # the deepest first
         are_all_up = ailment.course is Course.OBSERVED and len(members) >= len(rows)
-        looks_blocked = are_all_up and (ailment.cause is Cause.PROCESS or ailment.sign is Sign.OPEN_FILES)
-        explained = (*_UNEXPLAINED, *(_OF_THE_NETWORK if looks_blocked else ()))
-        if are_all_up and ailment.member is not None and diagnosis.severity is not Severity.ERROR:
-            explained += (stalls.unstable.cause,)  # a slow member has answered too late for one host
+        explained = _explained_by(ailment, diagnosis, are_all_up=are_all_up)
         finding, home = stalls.finding_of(ailment), homes.get(ailment.member.id) if ailment.member else None
         row = rows[home or views[-1][1]]
         if diagnosis.severity is not Severity.ERROR and is_accepted(finding, (*skipped, *row.accepted_codes)):
@@ -276,12 +290,20 @@ def with_stalls(
         row = replace(row, findings=(*row.findings, finding), severity=max(row.severity, finding.severity))
         if ailment.course is not Course.OVER:
             cause, sentence = ailment.cause.value, f"{stalls.summary_of(ailment)} ({finding.evidence})"
-            if home is not None and row.cause in explained:
+            link = stalls.LINKS[ailment.cause]
+            row = replace(row, links=(*row.links, LinkState(link=link, state=State.BROKEN, fact=finding.sentence)))
+            if home is not None and (row.cause in explained or _is_timeout(row)):
                 row = replace(row, cause=cause, sentence=sentence, decision=finding.remedy, next_command="")
-            if diagnosis.cause in explained:
+                row = replace(row, fault=Fault(link=link, role=Role.DELAY))
+            if diagnosis.cause in explained or diagnosis.is_timeout:
                 command = look(row, ailment) if home is not None or ailment.member is None else ""
                 diagnosis = replace(
-                    diagnosis, cause=cause, sentence=sentence, decision=finding.remedy, next_command=command
+                    diagnosis,
+                    cause=cause,
+                    sentence=sentence,
+                    decision=finding.remedy,
+                    next_command=command,
+                    is_timeout=False,
                 )
         elif diagnosis.cause == NONE and diagnosis.severity is Severity.NOTE:
             diagnosis = replace(diagnosis, sentence=all_clear([finding]))
@@ -290,6 +312,20 @@ def with_stalls(
     traces = [row.traces for row in diagnosis.hosts if row.traces is not None]
     background = background_for(diagnosis.cause, diagnosis.sentence, members, traces, fine)
     return replace(diagnosis, hosts=tuple(rows.values()), background=background)
+
+
+def _explained_by(ailment: Ailment, diagnosis: ClusterDiagnosis, *, are_all_up: bool) -> set[str]:
+    """The causes that a single host has found, but that were only missed deadlines if `ailment` is seen while `are_all_up`."""
+    explained = {NONE}
+    if are_all_up and (ailment.cause is Cause.PROCESS or ailment.sign is Sign.OPEN_FILES):
+        explained.update(_OF_THE_NETWORK)  # a member that stands still now and then has looked unreachable
+    if are_all_up and ailment.member is not None and diagnosis.severity is not Severity.ERROR:
+        explained.add(stalls.unstable.cause)
+    return explained
+
+
+def _is_timeout(row: HostDiagnosis) -> bool:
+    return row.fault is not None and row.fault.role is Role.TIMEOUT
 
 
 def _behind_lossy_link(rows: Sequence[HostDiagnosis]) -> HostDiagnosis | None:
@@ -314,12 +350,9 @@ def _by_rows(
     concerned: verdicts.Members = (),
     needs_data: bool = False,
 ) -> ClusterDiagnosis:
-    """The answer of the most urgent row. The `concerned` members come first. If the verdict `needs_data`, it is a recovery."""
-    recover, urgent = suggest(OWN, "backstay recover {}", hosts_option), {member.host for member in concerned}
-    first = min(rows, key=lambda row: (row.state != UNKNOWN, row.host not in urgent, *_urgency(row)))
-    if first.is_unfinished:  # a timeout is no measurement, so it must not displace what other hosts have found
-        proven = (row for row in rows if not row.is_unfinished and row.cause not in _ONLY_SYMPTOMS)
-        first = min((row for row in proven if row.severity >= first.severity), key=_urgency, default=first)
+    """The answer of the row with the cause. If the verdict `needs_data`, the next step is a recovery."""
+    recover = suggest(OWN, "backstay recover {}", hosts_option)
+    first = _row_with_cause(rows, {member.host for member in concerned})
     answer = partial(ClusterDiagnosis, severity=max(row.severity for row in rows), hosts=tuple(rows))
     if first.cause == NONE and isinstance(verdict, verdicts.Healthy):
         warning = main_warning(finding for row in rows for finding in row.findings)
@@ -332,7 +365,8 @@ def _by_rows(
             return answer(cause=two_clusters.cause, sentence=_sentence(verdict), next_command=recover)
         return answer(cause=stalls.unstable.cause, sentence=f"unknown ({describe(verdict)})")
     alike = [row.host for row in rows if (row.cause, row.severity) == (first.cause, first.severity)]
-    answer = partial(answer, cause=first.cause, sentence=f"{', '.join(alike)}: {first.sentence}")
+    sentence = f"{', '.join(alike)}: {first.sentence}"
+    answer = partial(answer, cause=first.cause, sentence=sentence, is_timeout=_is_timeout(first))
     if first.cause == "host-unreachable":
         decision = (
             f"boot each host that does not answer. If it is lost for good, run `{recover}{options('--gone', alike)}`"
@@ -341,6 +375,8 @@ def _by_rows(
     if all(row.state == EMPTY for row in rows):
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
     if needs_data and first.state != UNKNOWN and any(row.needs_other_hosts for row in rows):
+        if task := _before_recovery(rows, verdict):
+            return answer(decision=task)
         return answer(next_command=recover)
     if first.repair:
         return answer(next_command=suggest(OWN, "backstay doctor {} --fix --cause {}", hosts_option, first.cause))
@@ -354,7 +390,57 @@ def _by_rows(
             else _show_firewall(concerned, state)
         )
         return answer(sentence=_sentence(verdict), decision=task, next_command=look)
+    absent = sorted(set(first.members) - {row.member for row in rows})
+    if first.cause == quorum.unreachable.cause and absent and "--hosts" in hosts_option.option_names:
+        decision = (
+            f"add the host of {listed(absent)} to --hosts. If it is lost for good, run "
+            f"`{recover}{options('--gone', absent)}`"
+        )
+        return answer(decision=decision, next_command=first.next_command_by_ssh)
     return answer(decision=first.decision, next_command=first.next_command_by_ssh)
+
+
+def _before_recovery(rows: Sequence[HostDiagnosis], verdict: verdicts.SettledVerdict) -> str:
+    """What must happen first, if `recover` would refuse a host that it has to stop; empty if it accepts them all."""
+    kept = {member.host for member in verdict.kept} if isinstance(verdict, verdicts.Join) else set()
+    for row in rows:
+        if row.refusal is not None and row.host not in kept:
+            return f"on {row.host}, {before_recovery(row.refusal)}"
+    return ""
+
+
+def _row_with_cause(rows: Sequence[HostDiagnosis], concerned: Collection[str]) -> HostDiagnosis:
+    """Walk over the causes of all hosts. Within a link, the hosts that the verdict names come first, and then the smallest step."""
+
+    def order(row: HostDiagnosis) -> tuple[int, ...]:
+        rank = row.fault.rank if row.fault is not None else 0
+        return row.state != UNKNOWN, row.host not in concerned, not row.repair, row.needs_other_hosts, rank
+
+    worst = max(row.severity for row in rows)
+    candidates = sorted((row for row in rows if row.severity is worst or row.state == UNKNOWN), key=order)
+    is_member_down = any(row.state in (RUNS, DOWN, EMPTY) for row in rows)
+    faults = {
+        replace(_fault_in_cluster(row, is_member_down=is_member_down), rank=rank, host=row.host): row
+        for rank, row in enumerate(candidates)
+        if row.cause != NONE
+    }
+    cause = find_cause(faults)
+    return faults[cause] if cause is not None else candidates[0]
+
+
+def _fault_in_cluster(row: HostDiagnosis, *, is_member_down: bool) -> Fault:
+    """What the cause of one host means for the cluster."""
+    fault = row.fault or Fault(link=Link.MEMBER, role=Role.CAUSE)
+    if row.is_unfinished:
+        return Fault(link=Link.HOST, role=Role.TIMEOUT)
+    if fault.role not in (Role.CAUSE, Role.SYMPTOM) or fault.link < Link.QUORUM:
+        return fault
+    if row.state == SERVES and is_member_down:  # whatever this host lacks, it has not stopped the other member
+        return replace(fault, role=Role.RISK)
+    if row.cause in _ONLY_SYMPTOMS or row.cause == quorum.unreachable.cause:
+        return replace(fault, role=Role.SYMPTOM)
+    # A host that needs the data of the others cannot be repaired before them.
+    return Fault(link=min(fault.link, Link.MEMBER) if row.needs_other_hosts else fault.link, role=Role.CAUSE)
 
 
 def _sentence(verdict: verdicts.Verdict) -> str:
@@ -376,19 +462,6 @@ def _with_links(rows: Sequence[HostDiagnosis], hosts: Hosts, data_dir: Path | No
     members = [row.seen for row in rows if row.seen is not None]
     linked = {member.host: member for member in with_blocked_links(hosts, members, data_dir)}
     return [replace(row, seen=linked.get(row.host)) for row in rows]
-
-
-def rank_of(cause: str) -> int:
-    """A cause has a lower rank than its consequences."""
-    causes = [rule.cause for rule in RULES]
-    return causes.index(cause) if cause in causes else len(causes)
-
-
-def _urgency(row: HostDiagnosis) -> tuple[int, ...]:
-    """A host that can repair itself comes first. One that only misses another member comes after that member."""
-    is_consequence = row.state in (API_SERVER_ONLY, SERVES) or row.cause == "member-unreachable"
-    own = (not row.repair, is_consequence, row.needs_other_hosts, rank_of(row.cause), bool(row.decision))
-    return -row.severity, row.cause == NONE, *own
 
 
 def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hosts: bool) -> MemberState:

@@ -27,6 +27,7 @@ _READING = (
 )
 _SERVICES = (
     r"systemctl (--\S+ )*(start|stop|restart|reload|daemon-reload|enable|disable|reset-failed|\{\})",
+    r"timedatectl set-ntp true",  # it starts the service that synchronizes the clock
     r"(rc-service|service) \S+ (start|stop|restart|\{\})",
     r"(docker|podman|nerdctl) (start|restart|unpause)",
     r"kubectl -n \S+ scale statefulset \S+ --current-replicas",  # only ever upwards

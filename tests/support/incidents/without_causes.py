@@ -12,7 +12,7 @@ from backstay.__main__ import main
 @contextmanager
 def without_causes() -> Iterator[None]:
     with (
-        mock.patch("backstay.doctor.priority.RULES", ()),
+        mock.patch("backstay.doctor.rules.RULES", ()),
         mock.patch("backstay.doctor.signatures.OF_ETCD", ()),
         mock.patch("backstay.doctor.vitals.ailments.find_causes", return_value=[]),
     ):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.doctor import checks, priority, rule, signatures, subjects
+from backstay.doctor import checks, rule, rules, signatures, subjects
 from backstay.doctor.diagnosis import diagnose, run_checks
 from backstay.doctor.facts import BackupFacts, Facts, History
 from backstay.doctor.subjects import quota, releases
@@ -127,12 +127,12 @@ def test_every_rule_has_one_place_among_the_priorities_and_every_check_runs() ->
         importlib.import_module(f"{subjects.__name__}.{each.name}") for each in pkgutil.iter_modules(subjects.__path__)
     ]
     values = [each for module in modules for each in vars(module).values()]
-    assert sorted(map(id, priority.RULES)) == sorted({id(each) for each in values if isinstance(each, rule.Rule)})
+    assert sorted(map(id, rules.RULES)) == sorted({id(each) for each in values if isinstance(each, rule.Rule)})
     assert set(checks.ALL) == {each for each in values if isinstance(each, rule.Check)}
 
 
 def test_every_signature_leads_to_a_rule() -> None:
-    assert {each.proves for each in signatures.ALL} <= {kind for each in priority.RULES for kind in each.proven_by}
+    assert {each.proves for each in signatures.ALL} <= {kind for each in rules.RULES for kind in each.proven_by}
 
 
 @pytest.mark.parametrize("history", [History(unread="the log is gone"), Unknown("the versions", "no answer in time")])

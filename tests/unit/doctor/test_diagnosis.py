@@ -160,7 +160,8 @@ def test_a_manifest_restored_on_an_empty_disk_bootstraps_no_cluster(tmp_path: Pa
     lost = facts(
         **DEAD, root=tmp_path, discovery=found, installation=replace(INSTALLATION, kind=InstallationKind.KUBEADM_FILES)
     )
-    assert (said(lost).cause, said(lost).next_command) == ("manifest-missing", "sudo backstay recover")
+    assert (said(lost).cause, said(lost).next_command) == ("manifest-missing", "")
+    assert said(lost).decision.index("kubeadm join phase") < said(lost).decision.index("kubeadm init phase")
     repaired(replace(lost, moved_manifest=moved))
     assert (
         "    - --name=cp1\n    - --initial-cluster-state=existing\n" in (tmp_path / "manifests/etcd.yaml").read_text()

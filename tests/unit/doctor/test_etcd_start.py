@@ -13,6 +13,7 @@ import pytest
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.etcd_start import has_start_failed
 from backstay.doctor.repairs.executor import Executor
+from backstay.doctor.repairs.steps import Repair
 from backstay.errors.unknown import Unknown
 from backstay.host import Process
 from backstay.telemetry import SilentProgress
@@ -55,7 +56,7 @@ def test_the_wait_ends_with_the_lasting_answer_of_the_api_server(answers: list[i
     seen = (facts(api_server=api_server(ready=status)) for status in chain(answers, repeat(answers[-1])))
     examinations = ((each, said(each)) for each in seen)
     machine: Any = SimpleNamespace(clock=RunningClock(), options=None)
-    journal: Any = SimpleNamespace(served=True)
+    journal: Any = SimpleNamespace(served=True, repair=Repair("restart etcd", ()))
     last, _ = Executor(machine, lambda: next(examinations), SilentProgress())._wait_for_etcd(journal)
     assert last.api_server == api_server(ready=answers[-1])
     assert machine.clock.seconds <= most_seconds

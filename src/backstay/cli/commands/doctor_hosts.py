@@ -17,6 +17,8 @@ from backstay.cli.output.diagnosis import (
     background_data,
     background_lines,
     labelled,
+    link_lines,
+    links_data,
     report_no_repair,
     report_unacceptable,
     warning_text,
@@ -28,6 +30,7 @@ from backstay.doctor.rule import Check
 from backstay.doctor.subjects import stalls
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
+from backstay.errors.suggest import suggests
 from backstay.remote.diagnosis import ClusterDiagnosis, HostDiagnosis, diagnose_cluster
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
@@ -44,6 +47,9 @@ _INTERNAL_FIELDS = (
     "traces",
     "is_unfinished",
     "accepted_codes",
+    "fault",
+    "links",
+    "refusal",
 )
 _STATUSES = {Severity.ERROR: ExitStatus.VERIFICATION_FAILED, Severity.WARNING: ExitStatus.WARNINGS}
 
@@ -104,6 +110,7 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[Ho
         "sentence": diagnosis.sentence,
         "decision": diagnosis.decision or None,
         "next_command": str(diagnosis.next_command),
+        "links": links_data(diagnosis.links),
         **background_data(diagnosis.background),
         "hosts": [_row_plain(row) for row in diagnosis.hosts],
         "repairs": [asdict(repair) for repair in repairs],
@@ -130,15 +137,18 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
     rows = [(row.host, row.member or "-", row.state, row.revision or "-", _problem(row)) for row in diagnosis.hosts]
     label = "OK" if diagnosis.cause == NONE else "CAUSE"
     done = [f"{one.host}: {one.state or 'not changed'}: {one.proof}" for one in repairs if one.proof]
+    remedy = "" if diagnosis.decision else _remedy_of_warning(diagnosis)
     answer = [
         *(line for text in done for line in labelled("DONE", text, 3)),
         *labelled(label, diagnosis.sentence, 6),
+        *(link_lines(diagnosis.links, diagnosis.sentence) if diagnosis.cause != NONE else ()),
         *labelled("WARN", _main_warning(diagnosis), 4),
+        *labelled("TO DO", remedy, 6),
         *background_lines(diagnosis.background),
-        *labelled("TO DO", diagnosis.decision or _remedy_of_warning(diagnosis), 6),
+        *labelled("TO DO", diagnosis.decision, 6),
         *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 3),
     ]
-    if diagnosis.next_command:
+    if diagnosis.next_command and not (remedy and suggests(diagnosis.next_command, "explain")):
         answer.append(f"NEXT:  {diagnosis.next_command}")
     return "\n\n".join([*details, columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows), "\n".join(answer)])
 

@@ -10,24 +10,35 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import from_here, paragraph, width, wrapped
 from backstay.cli.output.tables import printable
 from backstay.doctor.accepted_warnings import acceptable, why_not_acceptable
+from backstay.doctor.chain import Link
 from backstay.doctor.diagnosis import NONE, UNKNOWN, Diagnosis, main_warning
 from backstay.doctor.evidence import Background
 from backstay.doctor.facts import Facts
+from backstay.doctor.link_states import LinkState, State
 from backstay.doctor.repairs.executor import Outcome
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
 from backstay.doctor.subjects.stalls import ETCD_UNSTABLE, RECENT_STALL
 from backstay.errors.findings import Finding, Severity, catalogue
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import NO_COMMAND, fragment
 from backstay.errors.unknown import known
 from backstay.history.events import Event, find_events
 from backstay.text.plural import counted
 
 COLUMNS = 100
-MOST_LINES = 15
+MOST_LINES = 20
 LISTED_STEPS = 20
 
 _INDENT = " " * len("CAUSE: ")
+_MOST_LINKS = 6
+_LINK_NAMES = {
+    Link.KUBECTL: "kubectl",
+    Link.API_SERVER: "API server",
+    Link.QUORUM: "quorum",
+    Link.MEMBER: "member",
+    Link.PROCESS: "etcd",
+    Link.HOST: "host",
+}
 
 
 def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verbose: bool, prevention: str = "") -> str:
@@ -36,21 +47,25 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     task = "; ".join(filter(None, (diagnosis.decision, diagnosis.next_command.note, prevention)))
     warning = main_warning(diagnosis.findings) if diagnosis.cause == NONE else None
     warned = warning_text(warning) if warning is not None else ""
+    remedy = ""
     if warning is not None and (event := _event_of(warning, facts)) is not None:
         (_, command), (_, acceptance) = event.steps()
         warned = f"{warning.evidence}. {event.protection(facts.now)}"
         task = "; ".join(filter(None, (f"if that was intended: `{acceptance}`", task)))
     elif warning is not None:
-        task = task or warning.remedy
+        remedy = warning.remedy
+        command = NO_COMMAND if command.runs("explain") else command  # it would only repeat the remedy
     answer = [
         *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
         *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),
+        *(link_lines(diagnosis.links, _proof_text(diagnosis.proof)) if diagnosis.cause != NONE else ()),
         *labelled(
             "SEEN" if diagnosis.cause == UNKNOWN else "PROOF",
             _proof_text(diagnosis.proof),
             4 if outcome is None else 3,
         ),
         *labelled("WARN", warned, 4),
+        *labelled("TO DO", remedy, 8),
         *background_lines(diagnosis.background),
         *labelled("ALSO", "" if verbose else _other_findings(diagnosis, diagnosis.proof or warning), 2),
         *labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
@@ -61,6 +76,32 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     accepted = accepted_text(facts.accepted_codes, diagnosis.accepted, diagnosis.findings)
     details = (places, findings_table(diagnosis.findings), accepted) if verbose else ()
     return "\n\n".join(filter(None, (*details, "\n".join(answer))))
+
+
+def link_lines(links: Sequence[LinkState], said: str) -> Iterator[str]:
+    """One line for each broken link, from kubectl down. None if there is only one, and the answer has `said` its fact."""
+    broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
+    if len(broken) == 1 and said and (broken[0].fact in said or broken[0].fact.endswith(said)):
+        return
+    names = [" on ".join(filter(None, (_LINK_NAMES[one.link], ", ".join(one.hosts)))) for one in broken]
+    name_width = max(map(len, names), default=0)
+    room = min(width() or COLUMNS, COLUMNS)
+    for name, one in zip(names, broken, strict=True):
+        line = printable(from_here(f"{_INDENT}{name:<{name_width}}  {one.fact}"))
+        yield line if len(line) <= room else f"{line[: room - 4]} ..."
+
+
+def links_data(links: Sequence[LinkState]) -> list[Plain]:
+    """All links for JSON and YAML."""
+    return [
+        {
+            "link": one.link.name.lower().replace("_", "-"),
+            "state": str(one.state),
+            "fact": one.fact or None,
+            "hosts": list(one.hosts),
+        }
+        for one in links
+    ]
 
 
 def accepted_text(codes: Collection[str], accepted: Sequence[Finding], shown: Sequence[Finding]) -> str:
@@ -158,6 +199,7 @@ def as_data(
         "decision": diagnosis.decision or None,
         "repair": {"title": repair.title, "steps": _steps(repair), "diff": repair.diff} if repair is not None else None,
         "explains": list(diagnosis.explains),
+        "links": links_data(diagnosis.links),
         "unknown": [{"what": unknown.what, "why": unknown.why} for unknown in diagnosis.unknowns],
         **background_data(diagnosis.background),
         "installation": str(facts.installation) if facts.installation is not None else None,

@@ -11,8 +11,20 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
 from backstay.backups.restore import backup_files
-from backstay.doctor.facts import ApiServerFacts, Facts, History, LiveFacts, StoredFacts
-from backstay.doctor.probes import backups, disks, log_files, machine, members, peer_ports, store, vitals
+from backstay.doctor.cluster_state import state_of
+from backstay.doctor.facts import Facts, History, LiveFacts, Refusal, StoredFacts
+from backstay.doctor.probes import (
+    api_server,
+    backups,
+    disks,
+    log_files,
+    machine,
+    members,
+    peer_ports,
+    preflight,
+    store,
+    vitals,
+)
 from backstay.doctor.probes.deadline import Probes
 from backstay.doctor.vitals.history import Sample
 from backstay.errors.findings import Finding
@@ -23,7 +35,7 @@ from backstay.formats.membership import Member
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host
-from backstay.host.api_server_readiness import ANSWER_SECONDS, BUSY_SECONDS, is_working
+from backstay.host.api_server_readiness import ANSWER_SECONDS, BUSY_SECONDS
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import EtcdHost
 from backstay.host.images import check_images
@@ -32,11 +44,12 @@ from backstay.host.probe import PROGRAM_SECONDS, Probe
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap import survivors
 from backstay.recover.bootstrap.survivors import Survivor
-from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, why_kubectl_fails
 from backstay.recover.journal import STANDING_BY
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress
+from backstay.verdict.table import decide
+from backstay.verdict.verdicts import Healthy
 
 _HASHES = suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster")
 _STATUS = suggest(OWN, "sudo backstay status")
@@ -142,8 +155,8 @@ def _of_host(
         return installed
     directories, silent = (*search.named_backups, *search.backup_directories), installed.silent_mounts
     peers = Probes(math.inf).start("the other members", lambda: members.ask_peers(installed, probes, host, clock))
-    quick_answer = probes.start("the API server", lambda: machine.ask_api_server(installed, clock, ANSWER_SECONDS))
-    late_answer = probes.start("the API server", lambda: machine.ask_api_server(installed, clock, BUSY_SECONDS))
+    quick_answer = probes.start("the API server", lambda: api_server.ask(installed, clock, ANSWER_SECONDS))
+    late_answer = probes.start("the API server", lambda: api_server.ask(installed, clock, BUSY_SECONDS))
     other_etcds = probes.start("the other etcds of this host", lambda: members.decide_on_other_etcds(installed, clock))
     running: _Running = {
         "backups": probes.start(
@@ -161,7 +174,9 @@ def _of_host(
     facts = replace(installed, live=_live(installed, probes, clock))
     # An API server without etcd may hang, and that must not delay the diagnosis of etcd.
     ready = late_answer if facts.serves else quick_answer
-    kubectl = probes.start("kubectl", lambda: why_kubectl_fails(host, clock) if is_working(_status_of(ready)) else "")
+    server = Probes(math.inf).start(
+        "the API server", lambda: api_server.with_answers(facts, ready, probes, host, clock)
+    )
     signs = Probes(math.inf).start(  # it has deadlines of its own
         "the vital signs", lambda: vitals.take_vitals(facts, host, clock) if search.takes_vitals else ()
     )
@@ -191,30 +206,23 @@ def _of_host(
     last = replace(last, certificates=machine.needed_names(last), wrong_certificates=tuple(known(handshakes.result())))
     running = {"compared": probes.start("the data of the members", lambda: members.compare_data(last, clock))}
     running["saved"] = probes.start("the data in the newest backup", lambda: members.own_sources(last))
+    refusal = Probes(PROGRAM_SECONDS).start("recover's checks", partial(_refusal, last, host, clock))
     last = _completed(last, running | {"other_etcds": other_etcds})
-    last = replace(last, api_server=_with_answers(last.api_server, ready, kubectl))
+    answers = server.result_or_error()
+    last = last if isinstance(answers, Unknown) else replace(last, api_server=answers)
     last = replace(last, vitals=known(signs.result_or_error()))
     losses = Probes(PROGRAM_SECONDS).start("the links to the other members", partial(peer_ports.losses, last))
     last = replace(last, lost_connections=losses.result())
+    if isinstance(refused := refusal.result(), Refusal):
+        last = replace(last, refusal=refused)
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return Probes(PROGRAM_SECONDS).start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
 
 
-def _with_answers(
-    server: ApiServerFacts | None, ready: Probe[int | None], kubectl: Probe[str]
-) -> ApiServerFacts | None:
-    """`server` with its answers at /readyz: on this host, and at the address that kubectl uses."""
-    if server is None:
-        return None
-    why = kubectl.result()
-    if isinstance(why, Unknown):
-        why = f"the address in {ADMIN_CONF} was tried in vain: {why.why}"
-    return replace(server, ready=_status_of(ready), why_kubectl_fails=why)
-
-
-def _status_of(ready: Probe[int | None]) -> int | None:
-    status = ready.result()
-    return None if isinstance(status, Unknown) else status
+def _refusal(facts: Facts, host: Host, clock: Clock) -> Refusal | None:
+    """A healthy cluster gets no advice to recover, so it need not wait for this answer."""
+    is_healthy = facts.serves and isinstance(decide(state_of(facts)), Healthy)
+    return None if is_healthy else preflight.refusal_of_recover(facts, host, clock)
 
 
 def _verify_command(directories: Sequence[Path]) -> Command:

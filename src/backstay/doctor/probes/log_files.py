@@ -10,9 +10,10 @@ from __future__ import annotations
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
 from backstay.host import Host
+from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import Installation
 from backstay.host.logs import Log, parse_log
-from backstay.host.member.static_pod import ETCD_LOGS, POD_LOGS
+from backstay.host.member.static_pod import ETCD_LOGS, POD_LOGS, read_pod_logs
 from backstay.host.probe import Probe
 from backstay.host.service_commands import show_log
 
@@ -23,6 +24,15 @@ def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:
     return probes.start(
         place, lambda: parse_log(place, host.journal(unit)), show_log(facts.services, unit), calls_program=True
     )
+
+
+def api_server_log(host: Host, unit: str) -> Log | None:
+    """The end of the log of the API server's `unit`, or else of its static pod; None if there is none."""
+    if unit:
+        restarts = host.units.restarts(unit) if host.units is not None else 0
+        return parse_log(f"the journal of {unit}", host.journal(unit), restarts=restarts)
+    tail = read_pod_logs(host, f"*_{API_SERVER}-*/{API_SERVER}/*.log")
+    return parse_log(tail.place, tail.lines, tail.modified, tail.restarts) if tail is not None else None
 
 
 def lacks_container(host: Host, etcd: Installation) -> bool:

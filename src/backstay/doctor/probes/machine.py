@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay.cluster import api_server
-from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, paths_from_flags, read
+from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, paths_from_flags, read, with_signed
 from backstay.cluster.etcd_search import release_of
 from backstay.doctor.facts import ApiServerFacts, Facts
 from backstay.doctor.probes import log_files
@@ -23,7 +23,6 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.formats.go_yaml import load_yaml
 from backstay.host import Host, UnitState
 from backstay.host.accounts import ids_of
-from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, settled_readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_ORDER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, systemd, systemd_unit
 from backstay.host.discovery.pod_manifest import mapping_of, read_pod
@@ -332,14 +331,6 @@ def _api_server(facts: Facts, found: EtcdHost, files: HostFiles) -> ApiServerFac
     return ApiServerFacts(path, settings, is_running, None, unit, api_server.trusts(settings, etcd) if etcd else None)
 
 
-def ask_api_server(facts: Facts, clock: Clock, seconds: float) -> int | None:
-    """The HTTP status of /readyz, asked without credentials; None without an answer within `seconds`."""
-    if facts.api_server is None or not (processes := facts.processes_of(API_SERVER)):
-        return None
-    address = address_of({"bind-address": processes[0].flag("bind-address") or ""})
-    return settled_readiness(int(processes[0].flag("secure-port") or DEFAULT_PORT), address, clock, seconds)
-
-
 def certificates_of(facts: Facts) -> tuple[CertificateFile, ...]:
     """The certificates of etcd and its clients, and that of the API server. A file with several uses counts once."""
     first: dict[Path, CertificatePaths] = {}
@@ -347,7 +338,7 @@ def certificates_of(facts: Facts) -> tuple[CertificateFile, ...]:
         earlier = first.setdefault(paths.certificate, paths)
         if not facts.serves:
             first[paths.certificate] = replace(earlier, wanted_names=earlier.wanted_names | paths.wanted_names)
-    return tuple(map(read, first.values()))
+    return tuple(map(read, with_signed(list(first.values()))))
 
 
 def _certificate_paths(facts: Facts) -> Iterator[CertificatePaths]:

@@ -1,4 +1,4 @@
-"""Decides when the wait for etcd after a repair is over. Pure.
+"""Decides when the wait for etcd and the API server after a repair is over, and whether the repair may stay. Pure.
 
 A slow host takes minutes to start etcd, and giving up too early would undo a right repair. So an etcd that does not run, does not
 answer, or cannot be examined is a reason to wait, and a message from before the repair is no evidence.
@@ -8,11 +8,14 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from backstay.doctor.chain import Role
 from backstay.doctor.diagnosis import NONE, Diagnosis
 from backstay.doctor.facts import Facts
+from backstay.doctor.subjects.api_server import describe
 from backstay.doctor.subjects.tls import PEER_CERTIFICATE_WRONG
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
+from backstay.host.api_server_readiness import is_working
 from backstay.host.logs import Log, is_error
 
 _CAUSES_DURING_START = (
@@ -22,16 +25,23 @@ _CAUSES_DURING_START = (
 """The causes that doctor may name while everything is starting as it should."""
 
 
-def is_up(facts: Facts, diagnosis: Diagnosis) -> bool:
-    """Whether etcd serves, and no API server is about to start."""
+def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False) -> bool:
+    """Whether etcd serves, and no API server is about to start. One that the repair has restarted is awaited in any case."""
     is_coming = facts.kubelet_runs or (facts.api_server is not None and facts.api_server.is_running)
+    if awaits_api_server and why_api_server_fails(facts) and not diagnosis.repair:
+        return False
     return facts.serves and not (diagnosis.cause == "api-server-not-ready" and is_coming)
 
 
 def has_start_failed(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_served: bool) -> bool:
-    """Whether there is evidence that etcd will not serve. The repair has ended at `since`; etcd `has_served` before it."""
-    if facts.serves or facts.blocked is not None:
+    """Whether there is evidence that etcd or the API server will not serve.
+
+    The repair has ended at `since`; etcd `has_served` before it.
+    """
+    if facts.blocked is not None:
         return False
+    if facts.serves:
+        return _has_api_server_ended(facts, since)
     log = facts.log if isinstance(facts.log, Log) else Log(place="", lines=(), times=())
     new_lines = [line for line, time in zip(log.lines, log.times, strict=True) if time is not None and time >= since]
     if not facts.etcd_processes and (any(map(is_error, new_lines)) or not _may_be_started(facts)):
@@ -42,11 +52,36 @@ def has_start_failed(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has
     return diagnosis.cause not in _CAUSES_DURING_START and not is_proof_outdated
 
 
+def why_api_server_fails(facts: Facts) -> str:
+    """Empty if the API server of this host works, or if there is none."""
+    server = facts.api_server
+    return "" if server is None or is_working(server.ready) else describe(server)
+
+
+def has_other_reason(facts: Facts, diagnosis: Diagnosis) -> bool:
+    """Whether something else is known to keep the repaired program from working. An undo would then only add a second fault.
+
+    That is a proven cause, a program that nothing has started, or an etcd that is still starting.
+    """
+    if facts.blocked is not None or (facts.etcd_processes and not facts.serves):
+        return True
+    is_unexplained = diagnosis.fault is not None and diagnosis.fault.role in (Role.SYMPTOM, Role.TIMEOUT)
+    return not (is_unexplained and diagnosis.decision)
+
+
 def waits_for_other_host(facts: Facts, diagnosis: Diagnosis) -> bool:
     """Whether etcd runs, and only the certificates of other hosts keep it from serving. No undo helps against that."""
     is_cause = diagnosis.proof is not None and diagnosis.proof.code == PEER_CERTIFICATE_WRONG.code
     is_waiting = bool(facts.etcd_processes) and not facts.serves
     return is_cause and is_waiting and 2 * len(facts.wrong_certificates) > len(facts.peers)
+
+
+def _has_api_server_ended(facts: Facts, since: datetime) -> bool:
+    server = facts.api_server
+    if server is None or server.is_running or server.log is None:
+        return False
+    is_dated = any(time is not None and time >= since for time in server.log.times)
+    return is_dated and bool(server.log.since(since).last_words)
 
 
 def _may_be_started(facts: Facts) -> bool:

@@ -4,7 +4,8 @@
 2. Record the steps with all that they overwrite, and the keys that etcd has. If etcd serves, save a snapshot too.
 3. Run the steps.
 4. Wait for etcd, and compare its keys with the recorded ones.
-5. Undo the steps if one of them has failed, or if etcd is worse off than before.
+5. Undo the steps if one of them has failed, if etcd is worse off than before, or if the repaired program does not
+   work and nothing else explains that.
 
 Each step is in the journal before it begins, so a process that is killed leaves a repair that the next one can finish.
 """
@@ -29,7 +30,13 @@ from backstay.doctor.diagnosis import Diagnosis, repair_for
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.probes import members
 from backstay.doctor.repairs import journal as journals
-from backstay.doctor.repairs.etcd_start import has_start_failed, is_up, waits_for_other_host
+from backstay.doctor.repairs.etcd_start import (
+    has_other_reason,
+    has_start_failed,
+    is_up,
+    waits_for_other_host,
+    why_api_server_fails,
+)
 from backstay.doctor.repairs.journal import KnownKeys, RepairJournal
 from backstay.doctor.repairs.steps import Machine, RenewKubeletCertificate, Repair, Restart, Step
 from backstay.errors import BackstayError
@@ -68,7 +75,7 @@ class RepairResult(StrEnum):
 
     REPAIRED = "repaired"
     APPLIED = "applied"
-    """The steps are kept, although etcd does not serve yet."""
+    """The steps are kept, although the repaired program does not work yet: something else is in its way."""
     UNDONE = "undone"
     NOT_UNDONE = "not-undone"
     """An undo has done what it can, but a step stays in effect, or etcd served before the repair and does not now."""
@@ -229,6 +236,13 @@ class Executor:
                 )
             elif not facts.serves and isinstance(facts.log, Log) and (error := facts.log.error_since(began)):
                 proof += f"; etcd's last error: {error}"
+            elif (
+                verdict is RepairResult.REPAIRED and repair.restarts_api_server and (why := why_api_server_fails(facts))
+            ):
+                verdict = RepairResult.APPLIED
+                proof = f"etcd serves, but the API server is not ready: {why}"
+            if verdict is RepairResult.APPLIED and repair.has_way_back and not has_other_reason(facts, diagnosis):
+                verdict = RepairResult.UNDONE
         _log.info("the repair `%s`: %s", repair.title, proof)
         if verdict is RepairResult.UNDONE:
             return self._undo(journal, proof)
@@ -335,7 +349,9 @@ class Executor:
                 failures_in_a_row = 0
                 pause = FIRST_PAUSE_SECONDS if refusals.may_end else min(2 * pause, LONGEST_PAUSE_SECONDS)
             has_ended = failures_in_a_row == 2 or waits_for_other_host(facts, diagnosis)
-            if (is_up(facts, diagnosis) and not refusals.may_end) or has_ended:
+            if (
+                is_up(facts, diagnosis, awaits_api_server=journal.repair.restarts_api_server) and not refusals.may_end
+            ) or has_ended:
                 return facts, diagnosis
             options = None if facts.serves else facts.options
             examine_at = clock.monotonic() + pause

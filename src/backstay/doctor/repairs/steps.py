@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from backstay import errors
+from backstay.cluster import api_server
 from backstay.cluster.membership import Membership
 from backstay.defragment import online
 from backstay.durable import Disk, rewrite
@@ -28,6 +29,7 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
 from backstay.host import Host
+from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import HostFiles
 from backstay.host.docker import run_compose, run_docker
 from backstay.host.member.find import Members
@@ -134,6 +136,20 @@ class Repair:
         return all(isinstance(step, Compact | Defragment | RemoveLearner) for step in self.steps)
 
     @property
+    def restarts_api_server(self) -> bool:
+        """Whether the API server is among the repaired programs."""
+        return any(
+            (isinstance(step, RestartPod) and step.program == API_SERVER)
+            or (isinstance(step, RestartUnit) and step.unit == api_server.UNIT)
+            for step in self.steps
+        )
+
+    @property
+    def has_way_back(self) -> bool:
+        """Whether an undo would change anything."""
+        return any(step.can_be_undone and not isinstance(step, Restart) for step in self.steps)
+
+    @property
     def affects_etcd(self) -> bool:
         """Whether etcd runs differently afterwards, so that there is something to prove."""
         return any(
@@ -207,7 +223,7 @@ class Move(Step):
     @classmethod
     def aside(cls, source: Path, target: Path) -> Move:
         """Move `source` to `target`, or to the first free name after it."""
-        return cls(source, _free_name(target))
+        return cls(source, free_name(target))
 
     def __str__(self) -> str:
         return f"move {self.source} to {self.target}"
@@ -219,7 +235,7 @@ class Move(Step):
     def undo(self, machine: Machine) -> None:
         if os.path.lexists(self.target):
             if os.path.lexists(self.source):  # what was created in its place since then is kept too
-                move(self.source, _free_name(Path(f"{self.target}.undone")), machine.disk)
+                move(self.source, free_name(Path(f"{self.target}.undone")), machine.disk)
             move(self.target, self.source, machine.disk)
 
 
@@ -417,7 +433,7 @@ class CopyFromContainer(Step):
 
     def apply(self, machine: Machine) -> None:
         if not self.target.exists():
-            partial = _free_name(Path(f"{self.target}.partial"))
+            partial = free_name(Path(f"{self.target}.partial"))
             run_docker(machine.host, "cp", "--archive", f"{self.name}:{self.inside}", str(partial))
             move(partial, self.target, machine.disk)
 
@@ -541,6 +557,7 @@ def text_of(path: Path) -> str | None:
         return None
 
 
-def _free_name(path: Path) -> Path:
+def free_name(path: Path) -> Path:
+    """`path`, or the first of `path.2`, `path.3` and so on that does not exist."""
     names = itertools.chain([path], (Path(f"{path}.{number}") for number in itertools.count(2)))
     return next(name for name in names if not os.path.lexists(name))

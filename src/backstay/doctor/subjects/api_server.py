@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from http import HTTPStatus
+from pathlib import Path
 
 from backstay.doctor import service
-from backstay.doctor.facts import Facts
+from backstay.doctor.chain import Link, Role
+from backstay.doctor.facts import ApiServerFacts, Facts
 from backstay.doctor.repairs.settings import Draft
-from backstay.doctor.repairs.steps import Repair, RestartPod, RestartUnit
+from backstay.doctor.repairs.steps import Repair, RestartPod, RestartUnit, WriteFile, free_name
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
+from backstay.host import UnitState
 from backstay.host.api_server_readiness import is_working
-from backstay.host.control_plane import API_SERVER
+from backstay.host.control_plane import API_SERVER, KUBELET
 from backstay.host.discovery import HostFiles, Installation, static_pod, systemd
+from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import host_of, port_of
-from backstay.host.service_commands import show_log
+from backstay.host.service_commands import control, show_log
 from backstay.https.loopback import is_loopback
 from backstay.recover.host.admin_kubeconfig import ADMIN_CONF
 
@@ -44,6 +49,9 @@ WRONG_AUTHORITY = declare(
     "The API server refuses etcd's certificate, because the CA in its flag --etcd-cafile has not signed this certificate.",
     "write the path of etcd's CA into --etcd-cafile in the API server's manifest or unit",
 )
+_ETCD_CHECK = "etcd"
+_CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\\s*", re.DOTALL)
+_LATE = re.compile("context deadline exceeded|timed out")
 _REPAIR_THE_WAY = (
     "repair what serves that address, such as haproxy, kube-vip, a load balancer or a name in the DNS; "
     "if a certificate is refused, renew it. Do not restore a backup"
@@ -58,16 +66,24 @@ def readiness(facts: Facts) -> Iterator[Finding]:
     if isinstance(server.settings, Unknown):
         remedy = advice("correct this manifest of the API server; if only root can read it, run `sudo backstay doctor`")
         yield CHECK_NOT_RUN.at("API server", server.settings.why, remedy=remedy)
-    elif not server.is_running:
-        yield API_SERVER_NOT_READY.at(
-            "API server", f"the {'unit' if server.unit else 'manifest'} exists, but the API server does not run"
-        )
-    elif server.ready is None:
-        yield API_SERVER_NOT_READY.at("API server", "the API server runs, but does not answer at /readyz")
-    elif not is_working(server.ready):
-        yield API_SERVER_NOT_READY.at("API server", f"/readyz answers with HTTP status {server.ready}")
+    elif not is_working(server.ready) or not server.is_running:
+        yield API_SERVER_NOT_READY.at("API server", describe(server))
     elif server.why_kubectl_fails:
         yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=_REPAIR_THE_WAY)
+
+
+def describe(server: ApiServerFacts) -> str:
+    """What is wrong with an API server that does not work."""
+    if not server.is_running:
+        absent = f"the {'unit' if server.unit else 'manifest'} exists, but the API server does not run"
+        last_words = server.log.last_words if server.log is not None else ""
+        return f"{absent}; it has ended with: {last_words}" if last_words else absent
+    if server.ready is None:
+        return "the API server runs, but does not answer at /readyz"
+    if _ETCD_CHECK in server.failed_checks:
+        return "its check of etcd fails at /readyz"
+    failed = f": {', '.join(server.failed_checks[:3])} failed" if server.failed_checks else ""
+    return f"/readyz answers with HTTP status {server.ready}{failed}"
 
 
 @check("api-server-address", "where the API server looks for etcd")
@@ -101,25 +117,84 @@ def _corrected(url: str, etcd: Installation) -> str:
     return next((own for own in etcd.client_urls if host_of(own) == host_of(url)), etcd.endpoint)
 
 
-@rule("api-server-not-ready", WRONG_ADDRESS, needs=(API_SERVER_NOT_READY,))
-def wrong_address(facts: Facts, proof: Finding) -> Advice:
-    """Write the address of this host's etcd."""
-    assert (
-        facts.installation is not None
-        and facts.api_server is not None
-        and isinstance(facts.api_server.settings, Installation)
-    )
-    urls = (_corrected(url, facts.installation) for url in facts.api_server.settings.client_urls)
-    return _changed(facts, proof, "etcd-servers", ",".join(urls))
+def _is_stopped(facts: Facts) -> bool:
+    server = facts.api_server
+    return server is not None and not server.is_running and server.starter is UnitState.INACTIVE
 
 
-@rule("api-server-not-ready", WRONG_AUTHORITY)
-def wrong_authority(facts: Facts, proof: Finding) -> Advice:
-    """Let the API server trust the CA that has signed etcd's certificate."""
-    assert facts.installation is not None
-    shown = (found for found in facts.certificates if found.path == facts.installation.paths["cert-file"])
-    right = next((found.authority for found in shown if found.is_issued_by_authority), None)
-    return _changed(facts, proof, "etcd-cafile", HostFiles(facts.root).host_path(right) if right is not None else "")
+@rule(
+    Link.API_SERVER,
+    "api-server-not-ready",
+    API_SERVER_NOT_READY,
+    when=_is_stopped,
+    summary=lambda facts: f"The API server does not run, because {_starter(facts)} is stopped",
+)
+def stopped(facts: Facts, proof: Finding) -> Advice:
+    """Start its unit, or the kubelet."""
+    return control(facts.services, "start", _starter(facts))
+
+
+def _starter(facts: Facts) -> str:
+    unit = facts.api_server.unit if facts.api_server is not None else ""
+    return (unit or KUBELET).removesuffix(".service")
+
+
+def _correct_flags(facts: Facts, proof: Finding) -> Advice:
+    """Write the address of this host's etcd, and the CA that has signed its certificate. The server needs both to get ready."""
+    server = facts.api_server
+    etcd = facts.installation
+    assert etcd is not None and server is not None and isinstance(server.settings, Installation)
+    draft = _draft(server, facts.root)
+    wrong = {finding.code for finding in address.examine(facts)}
+    changes = {}
+    copies: tuple[WriteFile, ...] = ()
+    if WRONG_ADDRESS.code in wrong:
+        changes["etcd-servers"] = ",".join(_corrected(url, etcd) for url in server.settings.client_urls)
+    if WRONG_AUTHORITY.code in wrong:
+        changes["etcd-cafile"], copies = _visible_authority(facts, etcd, server)
+    if not all(changes.values()) or not draft.change(changes):
+        return Decision(proof.remedy, suggest(READ_ONLY, "sudo grep -n etcd {}", server.manifest))
+    restart = RestartUnit(server.unit) if server.unit else RestartPod(API_SERVER, server.manifest, is_changed=True)
+    flags = " and ".join(f"--{name}" for name in changes)
+    return Repair(f"correct {flags} of the API server", (*copies, *draft.steps, restart))
+
+
+wrong_address = rule(Link.API_SERVER, "api-server-not-ready", WRONG_ADDRESS, needs=(API_SERVER_NOT_READY,))(
+    _correct_flags
+)
+wrong_authority = rule(Link.API_SERVER, "api-server-not-ready", WRONG_AUTHORITY)(_correct_flags)
+
+
+def _draft(server: ApiServerFacts, root: Path) -> Draft:
+    reader = systemd.read_api_server_unit if server.unit else static_pod.read_api_server
+
+    def read(files: HostFiles) -> Installation:
+        found = reader(files, files.host_path(server.manifest))
+        return replace(found, sources=found.sources or (server.manifest,))
+
+    return Draft(root, read(HostFiles(root)), read)
+
+
+def _visible_authority(facts: Facts, etcd: Installation, server: ApiServerFacts) -> tuple[str, tuple[WriteFile, ...]]:
+    """The path of etcd's CA as the API server sees it, and the step that puts a copy there; "" if there is no such path.
+
+    A pod sees only its mounts. If the CA is outside them, the copy goes beside the file that the server reads now.
+    """
+    shown = (found for found in facts.certificates if found.path == etcd.paths["cert-file"])
+    authority = next((found.authority for found in shown if found.is_issued_by_authority), None)
+    if authority is None:
+        return "", ()
+    files = HostFiles(facts.root)
+    if server.unit:
+        return files.host_path(authority), ()
+    container = read_pod(files.read(files.host_path(server.manifest))).container_of(API_SERVER)
+    if inside := container.inside(files.host_path(authority)):
+        return inside, ()
+    assert isinstance(server.settings, Installation)
+    copy = free_name(server.settings.paths["etcd-cafile"].with_name("etcd-ca.crt"))
+    certificates = "".join(_CERTIFICATE.findall(authority.read_text(encoding="utf-8")))  # the file may have a key too
+    step = WriteFile.of(f"write a copy of {authority}", copy, certificates)
+    return container.inside(files.host_path(copy)) or "", (step,)
 
 
 def _only_kubectl_fails(facts: Facts) -> bool:
@@ -127,33 +202,50 @@ def _only_kubectl_fails(facts: Facts) -> bool:
     return server is not None and is_working(server.ready) and bool(server.why_kubectl_fails)
 
 
+def _role_of_unreached(facts: Facts, proof: Finding) -> Role:
+    """While etcd stalls, /readyz comes and goes, so doctor's two requests may get different answers."""
+    result = facts.api_server.kubectl if facts.api_server is not None else None
+    return Role.SYMPTOM if result is not None and result.is_refused else Role.TIMEOUT
+
+
+@rule(
+    Link.KUBECTL,
+    "api-server-not-ready",
+    API_SERVER_NOT_READY,
+    role=_role_of_unreached,
+    when=_only_kubectl_fails,
+    summary=lambda facts: "The API server is ready, but kubectl does not reach it",
+)
+def not_reached(facts: Facts, proof: Finding) -> Advice:
+    """Repeat the request with kubectl."""
+    return Decision(proof.remedy, suggest(READ_ONLY, "sudo kubectl get --raw /readyz --kubeconfig {}", ADMIN_CONF))
+
+
+def _role_of_unready(facts: Facts, proof: Finding) -> Role:
+    """A timeout, unless the server shows that it does not wait for etcd."""
+    server = facts.api_server
+    assert server is not None
+    if server.is_running:
+        may_wait = not server.failed_checks or _ETCD_CHECK in server.failed_checks
+    else:
+        may_wait = server.log is not None and _LATE.search(server.log.last_words) is not None
+    return Role.TIMEOUT if may_wait else Role.SYMPTOM
+
+
 def _summary(facts: Facts) -> str:
-    if _only_kubectl_fails(facts):
-        return "The API server is ready, but kubectl does not reach it"
     return f"{'etcd serves' if facts.serves else 'doctor has not checked etcd'}, but the API server is not ready"
 
 
-@rule("api-server-not-ready", API_SERVER_NOT_READY, summary=_summary)
+@rule(
+    Link.API_SERVER,
+    "api-server-not-ready",
+    API_SERVER_NOT_READY,
+    role=_role_of_unready,
+    when=lambda facts: not _only_kubectl_fails(facts),
+    summary=_summary,
+)
 def not_ready(facts: Facts, proof: Finding) -> Advice:
     """Show the API server's log."""
-    if _only_kubectl_fails(facts):
-        return Decision(proof.remedy, suggest(READ_ONLY, "sudo kubectl get --raw /readyz --kubeconfig {}", ADMIN_CONF))
     unit = facts.api_server.unit if facts.api_server is not None else ""
     look = show_log(facts.services, unit) if unit else service.pod_log(facts, API_SERVER)
     return Decision("wait a minute if etcd has just started; else correct what the API server's log shows", look)
-
-
-def _changed(facts: Facts, proof: Finding, name: str, value: str) -> Advice:
-    server = facts.api_server
-    assert server is not None and isinstance(server.settings, Installation)
-    reader = systemd.read_api_server_unit if server.unit else static_pod.read_api_server
-
-    def read(files: HostFiles) -> Installation:
-        found = reader(files, files.host_path(server.manifest))
-        return replace(found, sources=found.sources or (server.manifest,))
-
-    draft = Draft(facts.root, read(HostFiles(facts.root)), read)
-    if not value or not draft.change({name: value}):
-        return Decision(proof.remedy, suggest(READ_ONLY, "sudo grep -n etcd {}", server.manifest))
-    restart = RestartUnit(server.unit) if server.unit else RestartPod(API_SERVER, server.manifest, is_changed=True)
-    return Repair(f"correct --{name} of the API server", (*draft.steps, restart))

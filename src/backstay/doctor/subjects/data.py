@@ -11,6 +11,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.cluster.flag_table import minor_of
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts, OtherStore, StoredFacts
 from backstay.doctor.repairs.settings import Draft, whole_path
@@ -245,6 +246,7 @@ def _is_restored(facts: Facts) -> bool:
 
 
 @rule(
+    Link.HOST,
     "disk-full-and-database-damaged",
     disk.DISK_FULL,
     needs=(DATABASE_DAMAGED,),
@@ -258,6 +260,7 @@ def full_and_damaged(facts: Facts, proof: Finding) -> Advice:
 
 
 @rule(
+    Link.MEMBER,
     "database-damaged",
     *DAMAGE,
     summary=lambda facts: (
@@ -270,6 +273,7 @@ def damaged(facts: Facts, proof: Finding) -> Advice:
 
 
 @rule(
+    Link.MEMBER,
     "database-behind",
     startup_check.DATABASE_BEHIND_SNAPSHOT,
     explains=DAMAGE,
@@ -280,7 +284,7 @@ def behind(facts: Facts, proof: Finding) -> Advice:
     return recovery.restore(facts)
 
 
-@rule("database-damaged", DIRECTORY_PROXY)
+@rule(Link.MEMBER, "database-damaged", DIRECTORY_PROXY)
 def proxy_beside_member(facts: Facts, proof: Finding) -> Advice:
     """Move the leftovers of etcd 2 to a name that etcd ignores. The data directory may be a file system of its own."""
     assert facts.data_dir is not None
@@ -288,7 +292,7 @@ def proxy_beside_member(facts: Facts, proof: Finding) -> Advice:
     return service.repair(facts, proof, "move the leftovers of etcd 2 aside", move)
 
 
-@rule("database-damaged", LOG_EMPTY)
+@rule(Link.MEMBER, "database-damaged", LOG_EMPTY)
 def log_empty(facts: Facts, proof: Finding) -> Advice:
     """Let etcd begin again. If any data is known, that comes back instead."""
     if facts.own_backups or facts.repositories or facts.installation is None or facts.data_dir is None:
@@ -298,7 +302,7 @@ def log_empty(facts: Facts, proof: Finding) -> Advice:
     return service.repair(facts, proof, "move aside what the interrupted first start has left", *moves)
 
 
-@rule("wrong-directory", LOG_ELSEWHERE, explains=DAMAGE)
+@rule(Link.PROCESS, "wrong-directory", LOG_ELSEWHERE, explains=DAMAGE)
 def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
     """Let etcd use the newest log of this member, if its container can see that directory."""
     assert isinstance(facts.stored, StoredFacts) and facts.stored.other_log is not None
@@ -314,7 +318,13 @@ def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
     return service.repair(facts, proof, f"use the write-ahead log in {log}", edit=edit)
 
 
-@rule("wrong-directory", DATA_ELSEWHERE, explains=(*DAMAGE, DATA_UNMOUNTED, DIRECTORY_NO_MEMBER))
+@rule(
+    Link.PROCESS,
+    "wrong-directory",
+    DATA_ELSEWHERE,
+    role=lambda facts, proof: Role.RISK if facts.serves else Role.CAUSE,
+    explains=(*DAMAGE, DATA_UNMOUNTED, DIRECTORY_NO_MEMBER),
+)
 def elsewhere(facts: Facts, proof: Finding) -> Advice:
     """Let etcd use the other directory, but only if that hides no key, and if no newer copy is known."""
     other = _store_with_the_data(facts)
@@ -339,7 +349,7 @@ def elsewhere(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-@rule("wrong-directory", DATA_UNMOUNTED)
+@rule(Link.PROCESS, "wrong-directory", DATA_UNMOUNTED)
 def data_unmounted(facts: Facts, proof: Finding) -> Advice:
     """Save the data while it exists. Any change of the settings would replace the container."""
     meant = _unmounted_store(facts)
@@ -357,7 +367,13 @@ def data_unmounted(facts: Facts, proof: Finding) -> Advice:
     return service.by_hand(facts, proof)
 
 
-@rule("wrong-directory", DATA_REMOVED, explains=(*DAMAGE, DATA_ELSEWHERE, DIRECTORY_NO_MEMBER))
+@rule(
+    Link.HOST,
+    "wrong-directory",
+    DATA_REMOVED,
+    role=Role.URGENT,
+    explains=(*DAMAGE, DATA_ELSEWHERE, DIRECTORY_NO_MEMBER),
+)
 def data_removed(facts: Facts, proof: Finding) -> Advice:
     """The process may have the only copy, so nothing may restart it before a person has saved that."""
     assert facts.data_dir is not None

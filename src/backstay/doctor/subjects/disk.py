@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from backstay.doctor import service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import ClosedPath, Facts
 from backstay.doctor.repairs.steps import MakeDirectory, Repair, SetAccess, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
@@ -325,6 +326,11 @@ def _server_of_mount(facts: Facts) -> Command:
     )
 
 
+def _role_of_slow_disk(facts: Facts, proof: Finding) -> Role:
+    """No disk is so slow that it keeps etcd from starting."""
+    return Role.CAUSE if facts.etcd_processes else Role.RISK
+
+
 def _disks(facts: Facts) -> Command:
     return suggest(READ_ONLY, "lsblk -o NAME,UUID,FSTYPE,ROTA,SIZE,MOUNTPOINT")
 
@@ -333,18 +339,18 @@ def _mount_point(disk: DiskSpace | None) -> str:
     return disk.mount_point if disk is not None else "/"
 
 
-silent_mount = manual("mount-silent", MOUNT_BLOCKS, look=_server_of_mount)
-full = manual("disk-full", DISK_FULL, look=largest_directories)
-space_refused = manual("disk-full", SPACE_REFUSED, look=_file_system)
-no_inodes = manual("inodes-gone", INODES_GONE, look=_most_files)
-read_only = manual("disk-read-only", DISK_READ_ONLY, look=lambda facts: _KERNEL_ERRORS)
-failing = manual("disk-failing", DISK_FAILING, look=lambda facts: _KERNEL_ERRORS)
-unsuitable = manual("wrong-directory", FILE_SYSTEM_UNSUITABLE, look=_file_system)
-wrong_disk = manual("wrong-directory", DISK_UNMOUNTED, OTHER_DISK, look=_disks)
-too_slow = manual("sync-critical", SYNC_CRITICAL, look=_disks)
+silent_mount = manual(Link.HOST, "mount-silent", MOUNT_BLOCKS, role=Role.URGENT, look=_server_of_mount)
+full = manual(Link.HOST, "disk-full", DISK_FULL, look=largest_directories)
+space_refused = manual(Link.HOST, "disk-full", SPACE_REFUSED, look=_file_system)
+no_inodes = manual(Link.HOST, "inodes-gone", INODES_GONE, look=_most_files)
+read_only = manual(Link.HOST, "disk-read-only", DISK_READ_ONLY, look=lambda facts: _KERNEL_ERRORS)
+failing = manual(Link.HOST, "disk-failing", DISK_FAILING, look=lambda facts: _KERNEL_ERRORS)
+unsuitable = manual(Link.HOST, "wrong-directory", FILE_SYSTEM_UNSUITABLE, look=_file_system)
+wrong_disk = manual(Link.HOST, "wrong-directory", DISK_UNMOUNTED, OTHER_DISK, look=_disks)
+too_slow = manual(Link.HOST, "sync-critical", SYNC_CRITICAL, role=_role_of_slow_disk, look=_disks)
 
 
-@rule("wrong-directory", LOG_DIRECTORY_MOUNTED)
+@rule(Link.HOST, "wrong-directory", LOG_DIRECTORY_MOUNTED)
 def log_directory_mounted(facts: Facts, proof: Finding) -> Advice:
     """Let etcd create its log in a directory inside the present one."""
     if not facts.has_no_data or "wal-dir" not in facts.flags:  # an existing log would be left behind
@@ -353,7 +359,7 @@ def log_directory_mounted(facts: Facts, proof: Finding) -> Advice:
     return service.repair(facts, proof, f"keep the write-ahead log in {inside}", settings={"wal-dir": inside})
 
 
-@rule("settings-wrong", WRITE_FORBIDDEN)
+@rule(Link.PROCESS, "settings-wrong", WRITE_FORBIDDEN)
 def write_forbidden(facts: Facts, proof: Finding) -> Advice:
     """Let the unit write to the data directory."""
     if facts.installation is None or facts.installation.image or facts.data_dir is None:
@@ -366,7 +372,7 @@ def write_forbidden(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-@rule("owner-wrong", CLOSED_TO_ETCD)
+@rule(Link.PROCESS, "owner-wrong", CLOSED_TO_ETCD)
 def closed_to_etcd(facts: Facts, proof: Finding) -> Advice:
     """Give etcd's user the files that it needs. The directories above them keep their owners."""
     etcd = facts.installation
@@ -381,7 +387,7 @@ def closed_to_etcd(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-@rule("owner-wrong", MODE_REFUSED, explains=(MODE_TOO_OPEN,))
+@rule(Link.PROCESS, "owner-wrong", MODE_REFUSED, explains=(MODE_TOO_OPEN,))
 def mode_refused(facts: Facts, proof: Finding) -> Advice:
     """Close the data directory, and start etcd."""
     modes = close_modes(facts)

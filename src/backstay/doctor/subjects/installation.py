@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Move, Repair, RestartUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
@@ -174,13 +175,13 @@ def _uses_other_hosts(facts: Facts) -> bool:
     return facts.live is not None and here.isdisjoint(health.endpoint.host for health in facts.live.healths)
 
 
-@rule("repair-open", REPAIR_OPEN)
+@rule(Link.HOST, "repair-open", REPAIR_OPEN, role=Role.URGENT)
 def repair_open(facts: Facts, proof: Finding) -> Advice:
     """Finish the repair."""
     return suggest(OWN, "sudo backstay doctor --fix --cause repair-open", note="--undo takes it back instead")
 
 
-@rule("recovery-open", RECOVERY_OPEN)
+@rule(Link.HOST, "recovery-open", RECOVERY_OPEN, role=Role.URGENT)
 def recovery_open(facts: Facts, proof: Finding) -> Advice:
     """Finish the recovery. A host that stands by waits for a decision about the whole cluster."""
     if facts.open_recovery == "--stand-by":
@@ -205,7 +206,7 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
     return Decision(task, suggest(OWN, "sudo backstay recover --look"))
 
 
-@rule("etcd-not-running", UNIT_MASKED, explains=(NOTHING_STARTS_ETCD, NO_INSTALLATION))
+@rule(Link.PROCESS, "etcd-not-running", UNIT_MASKED, explains=(NOTHING_STARTS_ETCD, NO_INSTALLATION))
 def masked(facts: Facts, proof: Finding) -> Advice:
     """systemd ignores a link whose name is not that of a unit."""
     assert facts.masked_unit is not None
@@ -213,36 +214,39 @@ def masked(facts: Facts, proof: Finding) -> Advice:
     return Repair("remove the mask of etcd's unit", (move, RestartUnit(facts.masked_unit.name)))
 
 
-@rule("no-installation", NO_INSTALLATION)
+@rule(Link.PROCESS, "no-installation", NO_INSTALLATION)
 def no_installation(facts: Facts, proof: Finding) -> Advice:
     """Only a person knows where etcd runs."""
     return Decision(proof.remedy)
 
 
-@rule("nothing-starts-etcd", NOTHING_STARTS_ETCD)
+@rule(Link.PROCESS, "nothing-starts-etcd", NOTHING_STARTS_ETCD)
 def nothing_starts_etcd(facts: Facts, proof: Finding) -> Advice:
     """Only a person knows how etcd was installed."""
     return Decision(proof.remedy, suggest(OWN, "sudo backstay doctor --data-dir {}", proof.subject))
 
 
-@rule("settings-wrong", UNIT_UNREADABLE)
+@rule(Link.PROCESS, "settings-wrong", UNIT_UNREADABLE)
 def unit_unreadable(facts: Facts, proof: Finding) -> Advice:
     """Show the unit."""
     return Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -n {}", proof.subject))
 
 
-@rule("no-access", PERMISSION_MISSING)
+@rule(Link.PROCESS, "no-access", PERMISSION_MISSING)
 def permission_missing(facts: Facts, proof: Finding) -> Advice:
     """Root can read everything."""
     return service.DOCTOR
 
 
-@rule("server-not-running", SERVER_NOT_RUNNING)
+@rule(Link.PROCESS, "server-not-running", SERVER_NOT_RUNNING, role=Role.SYMPTOM)
 def server_not_running(facts: Facts, proof: Finding) -> Advice:
     """Start k3s or RKE2, unless its data may be somewhere else: it would create a new cluster."""
     return facts.other_stores if isinstance(facts.other_stores, Unknown) else service.start_etcd(facts)
 
 
 manager_waits = manual(
-    "manager-waits", MANAGER_WAITS, look=lambda facts: suggest(READ_ONLY, "sudo tail -n 50 /var/log/etcd.log")
+    Link.PROCESS,
+    "manager-waits",
+    MANAGER_WAITS,
+    look=lambda facts: suggest(READ_ONLY, "sudo tail -n 50 /var/log/etcd.log"),
 )

@@ -6,13 +6,15 @@ import os
 from collections.abc import Iterator
 
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.settings import Draft
 from backstay.doctor.repairs.steps import Move, Repair, RestartPod, WriteFile, text_of
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import ETCD_NOT_RUNNING
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, suggest
+from backstay.errors.suggest import READ_ONLY, ROUTINE, advice, fragment, suggest
+from backstay.errors.unknown import Unknown
 from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
 from backstay.host.control_plane import ETCD
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
@@ -75,6 +77,7 @@ CGROUPS_UNSUITABLE = declare(
     "v2. In both cases, restart the host",
 )
 
+_WRITE_MANIFEST = suggest(ROUTINE, "sudo kubeadm init phase etcd local")
 _RUNTIMES = {
     "containerd.sock": "containerd",
     "crio.sock": "crio",
@@ -110,7 +113,7 @@ def runtime_findings(facts: Facts) -> Iterator[Finding]:
             yield KUBELET_FAILS.at("the container runtime", f"{state.endpoint}: connect: {state.why}")
 
 
-@rule("manifest-missing", MANIFEST_MISSING, needs=(ETCD_NOT_RUNNING,))
+@rule(Link.PROCESS, "manifest-missing", MANIFEST_MISSING, needs=(ETCD_NOT_RUNNING,))
 def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     """Put a copy of the moved manifest back, or let kubeadm write one. The kubelet starts etcd at once, with or without data."""
     assert facts.discovery is not None
@@ -121,11 +124,11 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
             suggest(READ_ONLY, "sudo cat -nT {}", unread.subject),
         )
     if (moved := facts.moved_manifest) is None:
-        if facts.revision:
-            return suggest(
-                ROUTINE, "sudo kubeadm init phase etcd local", note="this writes the manifest, and leaves the data"
-            )
-        return recovery.restore(facts)
+        if isinstance(facts.stored, Unknown):
+            return facts.stored
+        if facts.revision or facts.identity.node_id:
+            return _WRITE_MANIFEST.with_note("this writes the manifest, and leaves the data")
+        return _without_manifest_and_data(facts)
 
     def read(files: HostFiles) -> Installation:
         return read_etcd(files, files.host_path(moved), InstallationKind.STATIC_POD)
@@ -149,17 +152,37 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     )
 
 
+def _without_manifest_and_data(facts: Facts) -> Decision:
+    """`kubeadm join` may have stopped before its phase for etcd. A manifest from `kubeadm init` would create a second cluster."""
+    join = advice(
+        "let kubeadm finish the join of this host: `{}` (if kubeadm lacks that phase: `{}`)",
+        suggest(ROUTINE, "sudo kubeadm join phase etcd-join --control-plane"),
+        suggest(ROUTINE, "sudo kubeadm join phase control-plane-join etcd --control-plane"),
+    )
+    if facts.serving_peers:
+        return Decision(advice("the other members have all data, so {}", join))
+    task = advice(
+        "if the cluster has other control planes, {}. Only if this is the only one, run `{}`, which starts an empty etcd; "
+        "doctor then shows the way back to your data",
+        join,
+        _WRITE_MANIFEST,
+    )
+    return Decision(task)
+
+
 def _move_copies(facts: Facts, proof: Finding) -> Advice:
     assert facts.discovery is not None
     moves = tuple(Move.aside(copy.path, copy.path.parent.parent / copy.path.name) for copy in facts.discovery.copies())
     return Repair("move the copies out of the kubelet's directory", moves)
 
 
-copy_in_the_way = rule("manifest-copy", MANIFEST_COPY, needs=(ETCD_NOT_RUNNING,))(_move_copies)
-manifest_copy = rule("manifest-copy", MANIFEST_COPY)(_move_copies)
+copy_in_the_way = rule(Link.PROCESS, "manifest-copy", MANIFEST_COPY, role=Role.SYMPTOM, needs=(ETCD_NOT_RUNNING,))(
+    _move_copies
+)
+manifest_copy = rule(Link.PROCESS, "manifest-copy", MANIFEST_COPY, role=Role.RISK)(_move_copies)
 
 
-@rule("kubelet-fails", KUBELET_FAILS, explains=(POD_NOT_STARTED,))
+@rule(Link.PROCESS, "kubelet-fails", KUBELET_FAILS, explains=(POD_NOT_STARTED,))
 def fails(facts: Facts, proof: Finding) -> Advice:
     """Restart a runtime that does not answer. The kubelet's own settings are not backstay's to change."""
     is_down = "connect" in proof.evidence.lower()
@@ -170,7 +193,7 @@ def fails(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, service.kubelet_log(facts))
 
 
-@rule("image-missing", IMAGE_MISSING, explains=(POD_NOT_STARTED,))
+@rule(Link.PROCESS, "image-missing", IMAGE_MISSING, explains=(POD_NOT_STARTED,))
 def image_missing(facts: Facts, proof: Finding) -> Advice:
     """Download the image. If that fails, the error shows why the kubelet cannot."""
     if isinstance(state := facts.images, ImageState) and state.missing:
@@ -183,7 +206,7 @@ def image_missing(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, service.kubelet_log(facts))
 
 
-@rule("ended-from-outside", ENDED_FROM_OUTSIDE)
+@rule(Link.PROCESS, "ended-from-outside", ENDED_FROM_OUTSIDE, role=Role.SYMPTOM)
 def ended_from_outside(facts: Facts, proof: Finding) -> Advice:
     """Show the journal of the program that ends etcd."""
     if facts.has_other_cgroup_driver:
@@ -192,5 +215,7 @@ def ended_from_outside(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, service.kubelet_log(facts) if facts.is_pod else service.etcd_log(facts))
 
 
-pod_not_started = manual("etcd-not-running", POD_NOT_STARTED, look=service.kubelet_log)
-no_cgroups = manual("kubelet-fails", CGROUPS_UNSUITABLE, look=lambda facts: suggest(READ_ONLY, "cat /proc/cmdline"))
+pod_not_started = manual(Link.PROCESS, "etcd-not-running", POD_NOT_STARTED, look=service.kubelet_log)
+no_cgroups = manual(
+    Link.HOST, "kubelet-fails", CGROUPS_UNSUITABLE, look=lambda facts: suggest(READ_ONLY, "cat /proc/cmdline")
+)

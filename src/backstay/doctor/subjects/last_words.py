@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from backstay.doctor import recovery, service, signatures
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.signatures import SERVER_REFUSES, Signature
@@ -20,6 +21,7 @@ from backstay.host.discovery import InstallationKind
 from backstay.host.images import ImageState
 from backstay.host.journald import KLOG
 from backstay.host.logs import BEGINS, LONGEST, Log, fatal_text, is_error, message_of
+from backstay.text.phrases import says
 
 RECENT = timedelta(minutes=10)
 """The kubelet repeats an error at least every five minutes while it lasts."""
@@ -68,7 +70,7 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
     if (reason := _newest_reason(log, facts)) is not None:
         yield reason
         return
-    slow = [line for line in log.lines[-_NEWEST:] if signatures.says(PHRASES[EventKind.SLOW_SYNC], line)]
+    slow = [line for line in log.lines[-_NEWEST:] if says(PHRASES[EventKind.SLOW_SYNC], line)]
     if len(slow) >= FEWEST_REPEATS and facts.etcd_processes and all(peer.listens for peer in facts.peers):
         yield disk.SYNC_CRITICAL.at(log.place, f"{len(slow)} slow writes, the last one: {slow[-1][:LONGEST]}")
     is_trying = facts.etcd_processes or (log.killed and not all(peer.listens for peer in facts.peers))
@@ -162,7 +164,7 @@ def _runs_steadily(facts: Facts) -> bool:
     return any((found.started_seconds_ago or 0) > SETTLED.total_seconds() for found in facts.etcd_processes)
 
 
-@rule("server-not-running", SERVER_REFUSES)
+@rule(Link.PROCESS, "server-not-running", SERVER_REFUSES)
 def server_refuses(facts: Facts, proof: Finding) -> Advice:
     """The signature has the remedy. `recover --join` gives a server the token that it lacks."""
     if "is required to join" in proof.evidence:
@@ -170,4 +172,4 @@ def server_refuses(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, service.kubelet_log(facts))
 
 
-server_failed = manual("server-not-running", SERVER_FAILED, look=service.kubelet_log)
+server_failed = manual(Link.PROCESS, "server-not-running", SERVER_FAILED, role=Role.SYMPTOM, look=service.kubelet_log)

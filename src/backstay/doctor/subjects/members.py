@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from itertools import combinations
 
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, StoredFacts
 from backstay.doctor.repairs.steps import Promote, RemoveLearner, Repair, SetPeerUrls
@@ -357,20 +358,22 @@ def _by_verdict(facts: Facts, proof: Finding) -> Advice:
     return recovery.restore(facts)
 
 
-two_clusters = rule("two-clusters", TWO_CLUSTERS)(_by_verdict)
-emptied = rule("cluster-emptied", CLUSTER_EMPTIED)(_by_verdict)
-history_break = rule("cluster-emptied", HISTORY_BREAK)(_by_verdict)
-ahead = rule("data-apart", MEMBER_AHEAD, explains=(CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS))(_by_verdict)
-list_damaged = rule("database-damaged", MEMBER_LIST_DAMAGED)(_by_verdict)
+two_clusters = rule(Link.MEMBER, "two-clusters", TWO_CLUSTERS)(_by_verdict)
+emptied = rule(Link.MEMBER, "cluster-emptied", CLUSTER_EMPTIED)(_by_verdict)
+history_break = rule(Link.MEMBER, "cluster-emptied", HISTORY_BREAK, role=Role.RISK)(_by_verdict)
+ahead = rule(Link.MEMBER, "data-apart", MEMBER_AHEAD, explains=(CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS))(
+    _by_verdict
+)
+list_damaged = rule(Link.MEMBER, "database-damaged", MEMBER_LIST_DAMAGED)(_by_verdict)
 
 
-@rule("member-removed", MEMBER_REMOVED)
+@rule(Link.MEMBER, "member-removed", MEMBER_REMOVED)
 def removed(facts: Facts, proof: Finding) -> Advice:
     """Join again."""
     return _join_or_ask(facts, proof)
 
 
-@rule("data-apart", CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS, explains=(MEMBER_BEHIND,))
+@rule(Link.MEMBER, "data-apart", CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS, explains=(MEMBER_BEHIND,))
 def other_history(facts: Facts, proof: Finding) -> Advice:
     """Copy the data of the majority. If somebody has restored a backup here on purpose, that is not what they want."""
     joining = _join_or_ask(facts, proof)
@@ -413,10 +416,14 @@ def _get_data(facts: Facts, proof: Finding) -> Advice:
 
 
 no_data = rule(
-    "database-damaged", DIRECTORY_NO_MEMBER, summary=_describe_no_data, explains=(ALREADY_MEMBER, NOBODY_TO_JOIN)
+    Link.MEMBER,
+    "database-damaged",
+    DIRECTORY_NO_MEMBER,
+    summary=_describe_no_data,
+    explains=(ALREADY_MEMBER, NOBODY_TO_JOIN),
 )(_get_data)
-cannot_join = rule("data-apart", ALREADY_MEMBER, NOBODY_TO_JOIN)(_get_data)
-begun_apart = rule("data-apart", BEGUN_APART, explains=(CLUSTER_MISMATCH,))(service.by_hand)
+cannot_join = rule(Link.MEMBER, "data-apart", ALREADY_MEMBER, NOBODY_TO_JOIN)(_get_data)
+begun_apart = rule(Link.MEMBER, "data-apart", BEGUN_APART, explains=(CLUSTER_MISMATCH,))(service.by_hand)
 
 
 def _list_of_the_cluster(facts: Facts) -> str:
@@ -440,7 +447,7 @@ def _list_of_the_cluster(facts: Facts) -> str:
     return ",".join(parts) if ",".join(parts) != facts.flags.get(MEMBERS) else ""
 
 
-@rule("learner-waits", LEARNER_WAITS)
+@rule(Link.MEMBER, "learner-waits", LEARNER_WAITS)
 def learner_waits(facts: Facts, proof: Finding) -> Advice:
     """Let a voter promote this learner."""
     assert facts.live is not None
@@ -454,7 +461,7 @@ def learner_waits(facts: Facts, proof: Finding) -> Advice:
     return Repair("make this learner a voting member", (Promote(learner, facts.serving_peers[0].url),))
 
 
-@rule("learner-waits", LEARNER_NOT_STARTED)
+@rule(Link.MEMBER, "learner-waits", LEARNER_NOT_STARTED, role=Role.RISK)
 def learner_not_started(facts: Facts, proof: Finding) -> Advice:
     """Remove the learner, which has no data and no vote."""
     steps = tuple(RemoveLearner(learner.member_id, learner.peer_urls) for learner in _unstarted_learners(facts))
@@ -473,7 +480,7 @@ def _correct_address(facts: Facts, proof: Finding) -> Advice:
     return repair
 
 
-old_server_address = rule("server-address-old", SERVER_ADDRESS_OLD)(_correct_address)
-default_address = rule("server-address-old", PEER_URL_DEFAULT, explains=(MEMBERS_DIFFER_FROM_MANIFEST,))(
-    _correct_address
-)
+old_server_address = rule(Link.MEMBER, "server-address-old", SERVER_ADDRESS_OLD)(_correct_address)
+default_address = rule(
+    Link.MEMBER, "server-address-old", PEER_URL_DEFAULT, role=Role.RISK, explains=(MEMBERS_DIFFER_FROM_MANIFEST,)
+)(_correct_address)

@@ -11,6 +11,7 @@ from ipaddress import ip_address
 from backstay.cluster import flag_values
 from backstay.cluster.port_probe import LOSS_ATTEMPTS
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Move, Step, StopUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
@@ -282,7 +283,7 @@ def _has_proxy(url: str, variables: Mapping[str, str]) -> bool:
         return True
 
 
-@rule("port-taken", PORT_TAKEN)
+@rule(Link.PROCESS, "port-taken", PORT_TAKEN)
 def port_taken(facts: Facts, proof: Finding) -> Advice:
     """Stop the unit of a second etcd, and keep it from starting at boot. Only a person knows whether another program is needed."""
     holders = {listener.pid for listener in facts.listeners} & facts.strangers
@@ -307,7 +308,7 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
     return Decision(task, suggest(READ_ONLY, "sudo ss -tanp {}", selector))
 
 
-@rule("settings-wrong", ADDRESS_NOT_HERE)
+@rule(Link.PROCESS, "settings-wrong", ADDRESS_NOT_HERE)
 def address_not_here(facts: Facts, proof: Finding) -> Advice:
     """Listen where etcd is advertised. If the host has moved, certificates and other members have the old address too."""
     absent = absent_addresses(facts.flags, facts.addresses)
@@ -342,7 +343,7 @@ def _is_public(address: str) -> bool:
     return ip_address(address.partition("%")[0]).is_global
 
 
-@rule("settings-wrong", PEER_PORT_LOCAL)
+@rule(Link.MEMBER, "settings-wrong", PEER_PORT_LOCAL)
 def peer_port_local(facts: Facts, proof: Finding) -> Advice:
     """Listen at the address that the other members connect to."""
     told, here = (
@@ -359,7 +360,7 @@ def peer_port_local(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-@rule("settings-wrong", PEER_SCHEME)
+@rule(Link.MEMBER, "settings-wrong", PEER_SCHEME)
 def peer_scheme(facts: Facts, proof: Finding) -> Advice:
     """Follow the cluster's list of members if it has https. Whether to give up TLS is a person's decision."""
     if not _listed_with_other_scheme(facts).startswith("https:") or "peer-cert-file" not in facts.flags:
@@ -368,7 +369,7 @@ def peer_scheme(facts: Facts, proof: Finding) -> Advice:
     return service.repair(facts, proof, "use https between the members, as the cluster does", settings=changes)
 
 
-@rule("settings-wrong", PROXY_BETWEEN_MEMBERS)
+@rule(Link.MEMBER, "settings-wrong", PROXY_BETWEEN_MEMBERS)
 def proxy(facts: Facts, proof: Finding) -> Advice:
     """Let a plain etcd connect directly. k3s and RKE2 need the proxy for images."""
     if facts.installation is None or facts.installation.image:
@@ -379,7 +380,7 @@ def proxy(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-@rule("settings-wrong", NAME_UNRESOLVED)
+@rule(Link.MEMBER, "settings-wrong", NAME_UNRESOLVED)
 def name_unresolved(facts: Facts, proof: Finding) -> Advice:
     """Show the address that this host has for the name."""
     found = _NAME.search(proof.evidence)
@@ -387,7 +388,7 @@ def name_unresolved(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, suggest(READ_ONLY, "getent hosts {}", name))
 
 
-@rule("slow-network", PACKET_LOSS, explains=(PEERS_BLOCKED,))
+@rule(Link.MEMBER, "slow-network", PACKET_LOSS, explains=(PEERS_BLOCKED,))
 def lossy(facts: Facts, proof: Finding) -> Advice:
     """Show the counters of this host's interfaces."""
     return Decision(proof.remedy, suggest(READ_ONLY, "ip -s link"))
@@ -398,4 +399,4 @@ def show_firewall() -> Command:
     return suggest(READ_ONLY, "sudo iptables -S | grep -e DROP -e REJECT -e 23")
 
 
-blocked = manual("member-unreachable", PEERS_BLOCKED, look=lambda facts: show_firewall())
+blocked = manual(Link.MEMBER, "member-unreachable", PEERS_BLOCKED, look=lambda facts: show_firewall())

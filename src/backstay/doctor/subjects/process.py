@@ -9,6 +9,7 @@ from dataclasses import replace
 from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.doctor import service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Repair, Resume, SetAccess
 from backstay.doctor.rule import Advice, Decision, Rule, check, manual, rule
@@ -227,32 +228,38 @@ def _why_down(facts: Facts) -> str:
     return "etcd does not run. Its log has no error, so it was probably stopped"
 
 
-@rule("etcd-not-running", ETCD_NOT_RUNNING, summary=_why_down)
+@rule(Link.PROCESS, "etcd-not-running", ETCD_NOT_RUNNING, role=Role.SYMPTOM, summary=_why_down)
 def not_running(facts: Facts, proof: Finding) -> Advice:
     """Start etcd, but not on data that doctor could not check."""
     return facts.stored if isinstance(facts.stored, Unknown) else service.start_etcd(facts)
 
 
-@rule("etcd-not-running", SOLVED, needs=(ETCD_NOT_RUNNING,))
+@rule(Link.PROCESS, "etcd-not-running", SOLVED, role=Role.SYMPTOM, needs=(ETCD_NOT_RUNNING,))
 def solved(facts: Facts, proof: Finding) -> Advice:
     """Start etcd again."""
     return facts.stored if isinstance(facts.stored, Unknown) else service.restart(facts)
 
 
-@rule("etcd-not-running", ETCD_NOT_LISTENING, summary=lambda facts: "etcd runs, but does not answer doctor")
+@rule(
+    Link.PROCESS,
+    "etcd-not-running",
+    ETCD_NOT_LISTENING,
+    role=Role.SYMPTOM,
+    summary=lambda facts: "etcd runs, but does not answer doctor",
+)
 def not_listening(facts: Facts, proof: Finding) -> Advice:
     """It may be starting, or wait for the other members."""
     unknown = Unknown("whether it serves other clients", "a firewall may block doctor")
     return Decision(proof.remedy, service.etcd_log(facts), unknown if proof.severity is not Severity.ERROR else None)
 
 
-@rule("process-stopped", PROCESS_STOPPED)
+@rule(Link.PROCESS, "process-stopped", PROCESS_STOPPED)
 def suspended(facts: Facts, proof: Finding) -> Advice:
     """Resume the process."""
     return Repair("resume etcd", tuple(Resume(process.pid) for process in facts.etcd_processes if process.is_stopped))
 
 
-@rule("settings-wrong", PROGRAM_UNUSABLE)
+@rule(Link.PROCESS, "settings-wrong", PROGRAM_UNUSABLE)
 def program_unusable(facts: Facts, proof: Finding) -> Advice:
     """Make the program executable. A missing user, directory or program needs a person."""
     program = facts.installation.program if facts.installation is not None else None
@@ -262,7 +269,7 @@ def program_unusable(facts: Facts, proof: Finding) -> Advice:
     return service.repair(facts, proof, "make etcd's program executable", SetAccess.mode(program, mode, mode | 0o111))
 
 
-@rule("settings-wrong", CONTAINER_UNUSABLE)
+@rule(Link.PROCESS, "settings-wrong", CONTAINER_UNUSABLE)
 def container_unusable(facts: Facts, proof: Finding) -> Advice:
     """A person will have to replace the container, so its data comes out first."""
     return data.rescue(facts) or service.by_hand(facts, proof)
@@ -277,7 +284,7 @@ def _unit_setting(kind: FindingKind, lines: Callable[[Facts], tuple[str, ...]]) 
         title = f"set {' and '.join(lines(facts))} for etcd's unit"
         return service.repair(facts, proof, title, edit=lambda draft: draft.add_drop_in(kind.code, *lines(facts)))
 
-    return Rule("settings-wrong", (kind,), advise)
+    return Rule(Link.PROCESS, "settings-wrong", (kind,), advise)
 
 
 def _accept_notice(facts: Facts) -> tuple[str, ...]:
@@ -302,25 +309,30 @@ few_threads = _unit_setting(THREADS_REFUSED, lambda facts: ("TasksMax=infinity",
 wrong_service_type = _unit_setting(SERVICE_TYPE_WRONG, lambda facts: ("Type=notify",))
 notice_ignored = _unit_setting(NOTICE_IGNORED, _accept_notice)
 unsupported_processor = _unit_setting(PROCESSOR_UNSUPPORTED, _architecture)
-incompatible_program = Rule("settings-wrong", (PROGRAM_INCOMPATIBLE,), service.by_hand)
-locked = manual("database-locked", DATABASE_LOCKED, look=_lock_holders)
-out_of_memory = manual("out-of-memory", OUT_OF_MEMORY, look=lambda facts: suggest(READ_ONLY, "free -m"))
+incompatible_program = Rule(Link.PROCESS, "settings-wrong", (PROGRAM_INCOMPATIBLE,), service.by_hand)
+locked = manual(Link.PROCESS, "database-locked", DATABASE_LOCKED, look=_lock_holders)
+out_of_memory = manual(Link.PROCESS, "out-of-memory", OUT_OF_MEMORY, look=lambda facts: suggest(READ_ONLY, "free -m"))
 memory_refused = manual(
+    Link.PROCESS,
     "out-of-memory",
     MEMORY_REFUSED,
     look=lambda facts: suggest(READ_ONLY, "systemctl show -p LimitAS {}", service.unit_of(facts)),
 )
 dependency_failed = manual(
-    "etcd-not-running", DEPENDENCY_FAILED, look=lambda facts: suggest(READ_ONLY, "systemctl list-units --failed")
+    Link.PROCESS,
+    "etcd-not-running",
+    DEPENDENCY_FAILED,
+    look=lambda facts: suggest(READ_ONLY, "systemctl list-units --failed"),
 )
 command_failed = manual(
+    Link.PROCESS,
     "etcd-not-running",
     UNIT_COMMAND_FAILED,
     look=lambda facts: suggest(READ_ONLY, "sudo systemctl status --no-pager --full {}", service.unit_of(facts)),
 )
 
 
-@rule("no-access", CREDENTIALS_REFUSED)
+@rule(Link.QUORUM, "no-access", CREDENTIALS_REFUSED, role=Role.SYMPTOM)
 def credentials_refused(facts: Facts, proof: Finding) -> Advice:
     """Ask for the password, or for other certificates. The files of etcd can be read without either."""
     healths = facts.live.healths if facts.live is not None else ()

@@ -6,11 +6,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts, Peer, StoredFacts
 from backstay.doctor.recovery import listed
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
+from backstay.doctor.vitals.symptoms import Sign, find_symptoms
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, advice, on_host, suggest
 from backstay.etcd.connection_options import Endpoint
@@ -222,7 +224,7 @@ def _leaderless_since(facts: Facts) -> str:
     return f", since {since:%Y-%m-%d %H:%M} UTC or earlier" if since is not None else ""
 
 
-@rule("quorum-lost", NO_QUORUM, NO_LEADER, summary=_describe)
+@rule(Link.QUORUM, "quorum-lost", NO_QUORUM, NO_LEADER, summary=_describe)
 def lost(facts: Facts, proof: Finding) -> Advice:
     """Start the members that do not answer, which loses no data."""
     if any(not peer.listens for peer in facts.peers) and 2 * sum(peer.listens for peer in facts.peers) < len(
@@ -240,6 +242,7 @@ def lost(facts: Facts, proof: Finding) -> Advice:
 
 
 @rule(
+    Link.QUORUM,
     "quorum-lost",
     MEMBER_NOT_STARTED,
     needs=(NO_QUORUM,),
@@ -265,7 +268,7 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-@rule("member-unreachable", MEMBER_NOT_STARTED)
+@rule(Link.MEMBER, "member-unreachable", MEMBER_NOT_STARTED, role=Role.RISK)
 def not_started(facts: Facts, proof: Finding) -> Advice:
     """The cluster serves, but tolerates one failure fewer than its list suggests."""
     name, host = next(iter(_unstarted(facts).items()))
@@ -278,7 +281,16 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
     return recovery.other_etcd_first(facts) or Decision(task, service.doctor_on(host, facts))
 
 
-@rule("member-unreachable", MEMBER_UNREACHABLE)
+def _role_of_silence(facts: Facts, proof: Finding) -> Role:
+    """A member that runs, but is out of files, accepts no connection. Beside a leader, a silent member blocks no request."""
+    is_running = proof.severity is Severity.WARNING
+    if is_running and any(one.sign is Sign.OPEN_FILES for one in find_symptoms(facts.vitals)):
+        return Role.TIMEOUT
+    has_leader = facts.live is not None and any(status.leader for _, status in facts.live.statuses)
+    return Role.RISK if has_leader else Role.SYMPTOM
+
+
+@rule(Link.MEMBER, "member-unreachable", MEMBER_UNREACHABLE, role=_role_of_silence)
 def unreachable(facts: Facts, proof: Finding) -> Advice:
     """Whether the member runs can only be seen on its own host."""
     is_local = facts.options is not None and all(is_loopback(endpoint.host) for endpoint in facts.options.endpoints)
@@ -318,6 +330,9 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
         recovery.doctor_first(facts),
         listed(hosts),
     )
+    silent = [peer.name for peer in facts.peers if not peer.listens]
+    if facts.serves and len(silent) == 1:
+        task = advice("{}, or remove it for good with `sudo backstay recover --leave {}`", task, silent[0])
     return Decision(task, service.doctor_on(hosts[0], facts))
 
 
@@ -334,7 +349,7 @@ def _summary_of_divergence(facts: Facts) -> str:
     return "The members hold different data"
 
 
-@rule("members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=_summary_of_divergence)
+@rule(Link.MEMBER, "members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=_summary_of_divergence)
 def diverged(facts: Facts, proof: Finding) -> Advice:
     """Only a person can decide which data is right."""
     if proof.code == HASHES_DIFFER.code:
@@ -345,8 +360,10 @@ def diverged(facts: Facts, proof: Finding) -> Advice:
 
 
 @rule(
+    Link.QUORUM,
     "deadline-exceeded",
     MEMBER_SLOW,
+    role=Role.TIMEOUT,
     summary=lambda facts: "etcd has a leader and a majority, but does not answer a read in time. The reason is unknown",
 )
 def slow(facts: Facts, proof: Finding) -> Advice:
@@ -354,4 +371,6 @@ def slow(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, suggest(READ_ONLY, "top -b -n 1 | head -15"))
 
 
-moved = manual("quorum-lost", MEMBERS_MOVED, look=lambda facts: suggest(OWN, "sudo backstay recover --look"))
+moved = manual(
+    Link.QUORUM, "quorum-lost", MEMBERS_MOVED, look=lambda facts: suggest(OWN, "sudo backstay recover --look")
+)

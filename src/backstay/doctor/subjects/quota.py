@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import timedelta
 
+from backstay.doctor.chain import Link
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Compact, Defragment, Repair
 from backstay.doctor.rule import Advice, Decision, check, rule
@@ -156,6 +157,7 @@ def free_space(facts: Facts) -> Repair | None:
 
 
 @rule(
+    Link.QUORUM,
     "quota-exceeded",
     QUOTA_EXCEEDED,
     ALARM_NOSPACE,

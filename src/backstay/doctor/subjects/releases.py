@@ -10,6 +10,7 @@ from typing import NamedTuple
 from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.flag_table import Minor, minor_of, missing_in
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link
 from backstay.doctor.facts import Facts, History
 from backstay.doctor.rule import Advice, check, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
@@ -292,7 +293,7 @@ def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]
         )
 
 
-@rule("wrong-release", V2_CONTENT, V2_REQUESTS, DATA_NEWER, LOG_TOO_OLD, LEARNERS_KEPT)
+@rule(Link.MEMBER, "wrong-release", V2_CONTENT, V2_REQUESTS, DATA_NEWER, LOG_TOO_OLD, LEARNERS_KEPT)
 def other_release(facts: Facts, proof: Finding) -> Advice:
     """A recovery rewrites the data of a single member for its release. In a cluster of several, the release must change."""
     if proof.code == V2_REQUESTS.code:
@@ -305,4 +306,4 @@ def other_release(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-release_apart = rule("wrong-release", RELEASE_APART)(service.by_hand)
+release_apart = rule(Link.MEMBER, "wrong-release", RELEASE_APART)(service.by_hand)

@@ -11,6 +11,7 @@ from backstay.cluster.certificates.inspect import CertificatePaths, read
 from backstay.cluster.flag_table import missing_in, successor_of
 from backstay.cluster.flag_values import OF_SYSTEMD, REDIRECTION, Fault, Mistake
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.settings import Draft, in_unit
 from backstay.doctor.repairs.steps import Repair
@@ -107,7 +108,7 @@ def _membership_mistake(facts: Facts) -> Mistake | None:
     return flag_values.in_membership(etcd, facts.addresses) or (flag_values.in_joining(etcd) if facts.is_new else None)
 
 
-@rule("settings-wrong", SETTINGS_UNREADABLE)
+@rule(Link.PROCESS, "settings-wrong", SETTINGS_UNREADABLE)
 def unreadable(facts: Facts, proof: Finding) -> Advice:
     """Show the file with its tabs, which YAML does not allow."""
     path = facts.installation.paths.get("config-file") if facts.installation is not None else None
@@ -117,6 +118,7 @@ def unreadable(facts: Facts, proof: Finding) -> Advice:
 
 
 @rule(
+    Link.PROCESS,
     "settings-wrong",
     FLAG_SET_TWICE,
     FLAG_UNKNOWN,
@@ -141,7 +143,7 @@ def refused(facts: Facts, proof: Finding) -> Advice:
     return service.repair(facts, proof, "correct etcd's settings", edit=edit)
 
 
-@rule("settings-wrong", OWN_NAME_MISSING, DISCOVERY_FAILED)
+@rule(Link.MEMBER, "settings-wrong", OWN_NAME_MISSING, DISCOVERY_FAILED)
 def cannot_begin(facts: Facts, proof: Finding) -> Advice:
     """With corrected settings, an etcd without data would create an empty cluster. So lost data comes back first."""
     mistake = _membership_mistake(facts)
@@ -155,7 +157,7 @@ def cannot_begin(facts: Facts, proof: Finding) -> Advice:
     return recovery.restore(facts)
 
 
-@rule("settings-wrong", FORCE_NEW_CLUSTER)
+@rule(Link.PROCESS, "settings-wrong", FORCE_NEW_CLUSTER, role=Role.RISK)
 def forced(facts: Facts, proof: Finding) -> Advice:
     """Delete the flag."""
     return service.repair(facts, proof, "delete --force-new-cluster", settings={"force-new-cluster": None})

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from backstay.doctor import recovery, service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Advice, Decision, Rule, check
 from backstay.doctor.subjects import quorum
@@ -74,6 +75,14 @@ KINDS = {
     Cause.NETWORK: SLOW_NETWORK,
     Cause.UNKNOWN: ETCD_UNSTABLE,
 }
+LINKS = {
+    Cause.CRASHES: Link.PROCESS,
+    Cause.PROCESS: Link.PROCESS,
+    Cause.DISK: Link.HOST,
+    Cause.REQUESTS: Link.MEMBER,
+    Cause.NETWORK: Link.MEMBER,
+    Cause.UNKNOWN: Link.QUORUM,
+}
 _SUMMARIES = {
     Cause.CRASHES: "etcd on {} crashes again and again",
     Cause.PROCESS: "The process of etcd on {} is paused, or gets too little processor time",
@@ -137,9 +146,11 @@ def _rule_for(cause: Cause) -> Rule:
         return Decision(proof.remedy, on_host(member.host, look))
 
     return Rule(
+        LINKS[cause],
         cause.value,
         (KINDS[cause],),
         advise,
+        role=Role.DELAY,
         summary=lambda facts: summary_of(ailment(facts)),
         explains=(quorum.MEMBER_SLOW, quorum.MEMBER_LAGS),
     )

@@ -8,12 +8,14 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths
+from backstay.cluster.certificates.inspect import AUTHORITY, CertificateFile, CertificatePaths
 from backstay.doctor import service
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.certificates import sign_again, sign_authority_again
 from backstay.doctor.repairs.steps import RenewKubeletCertificate, Repair, RestartPod, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
+from backstay.doctor.subjects.api_server import API_SERVER_NOT_READY
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.errors import EndpointTls
 from backstay.errors.findings import Finding, Severity, declare
@@ -129,7 +131,6 @@ CLOCK_UNSYNCHRONIZED = declare(
     "install and start chrony or systemd-timesyncd; if `date -u` shows the right time, this can wait until after a recovery",
 )
 
-_AUTHORITY = "certificate authority"
 _EXPIRING = (CERTIFICATE_EXPIRES_NOW.code, CERTIFICATE_EXPIRES_SOON.code)
 _SOME_HOST = "another member"
 _OF_KUBEADM = (None, InstallationKind.STATIC_POD, InstallationKind.KUBEADM_FILES, InstallationKind.EXTERNAL)
@@ -143,7 +144,7 @@ def certificates(facts: Facts) -> Iterator[Finding]:
     """Check every certificate that was found."""
     for certificate in facts.certificates:
         for finding in check_certificate(certificate, facts.now):
-            is_early = finding.code in _EXPIRING and _is_renewed_in_time(certificate, facts)
+            is_early = finding.code in _EXPIRING and not _is_overdue(certificate, facts.now)
             yield replace(finding, severity=Severity.NOTE) if is_early else finding
         if _lacks_client_usage(certificate, facts):
             yield CERTIFICATE_USAGE.at(
@@ -160,11 +161,10 @@ def certificates(facts: Facts) -> Iterator[Finding]:
         yield CERTIFICATE_NOT_LOADED.at(", ".join(facts.outdated_pods), "started before the certificates were renewed")
 
 
-def _is_renewed_in_time(certificate: CertificateFile, facts: Facts) -> bool:
-    """OpenShift renews its certificates by itself, before the last sixth of their lives. Some lives are short."""
-    if facts.kind is not InstallationKind.OPENSHIFT or certificate.not_after is None or certificate.not_before is None:
-        return False
-    return certificate.not_after - facts.now > (certificate.not_after - certificate.not_before) / 6
+def _is_overdue(certificate: CertificateFile, now: datetime) -> bool:
+    """Programs such as cert-manager and OpenShift issue short certificates, and renew them before the last sixth of their lives."""
+    assert certificate.not_after is not None and certificate.not_before is not None
+    return certificate.not_after - now <= (certificate.not_after - certificate.not_before) / 6
 
 
 def _unloaded_authority(facts: Facts) -> Path | None:
@@ -254,7 +254,7 @@ def _lacks_client_usage(certificate: CertificateFile, facts: Facts) -> bool:
     return not facts.serves and certificate.path == peer and certificate.usages == ("server",)
 
 
-@rule("certificate-expired", CERTIFICATE_EXPIRED)
+@rule(Link.PROCESS, "certificate-expired", CERTIFICATE_EXPIRED)
 def expired(facts: Facts, proof: Finding) -> Advice:
     """Renew the certificates with the program that has issued them, or else with the CA on this host."""
     if facts.server is not None:
@@ -266,7 +266,7 @@ def expired(facts: Facts, proof: Finding) -> Advice:
     outdated = [found for found in facts.certificates if found.not_after is not None and found.not_after <= facts.now]
     if not outdated and facts.expired_kubelet_certificate is not None:
         return _renew_for_kubelet(facts, facts.expired_kubelet_certificate)
-    authorities = [found for found in outdated if found.what == _AUTHORITY]
+    authorities = [found for found in outdated if found.what == AUTHORITY]
     if facts.kind in _OF_KUBEADM and "kubeadm" not in facts.missing_programs and not authorities:
         own = facts.installation.paths.get("cert-file") if facts.installation is not None else None
         # kubeadm asks the cluster for the directory of the certificates, which it cannot do while the cluster is down.
@@ -288,6 +288,7 @@ def expired(facts: Facts, proof: Finding) -> Advice:
 
 
 @rule(
+    Link.PROCESS,
     "certificate-wrong",
     CERTIFICATE_UNREADABLE,
     CERTIFICATE_KEY,
@@ -313,7 +314,7 @@ def wrong(facts: Facts, proof: Finding) -> Advice:
     return _signed_again(facts, proof, broken)
 
 
-@rule("member-unreachable", PEER_CERTIFICATE_WRONG, explains=(CERTIFICATE_REFUSED,))
+@rule(Link.MEMBER, "member-unreachable", PEER_CERTIFICATE_WRONG, explains=(CERTIFICATE_REFUSED,))
 def of_peer(facts: Facts, proof: Finding) -> Advice:
     """Nothing on this host has to change."""
     known = [proof.subject] if proof.subject != _SOME_HOST else [peer.host for peer in facts.peers if peer.listens]
@@ -321,7 +322,7 @@ def of_peer(facts: Facts, proof: Finding) -> Advice:
     return Decision(task, service.doctor_on(next(iter(known), ""), facts))
 
 
-@rule("certificate-wrong", CERTIFICATE_REFUSED)
+@rule(Link.MEMBER, "certificate-wrong", CERTIFICATE_REFUSED)
 def refused(facts: Facts, proof: Finding) -> Advice:
     """Only the other member's log has the reason."""
     return Decision(
@@ -329,13 +330,18 @@ def refused(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-@rule("certificate-not-loaded", CERTIFICATE_NOT_LOADED)
+@rule(Link.PROCESS, "certificate-not-loaded", CERTIFICATE_NOT_LOADED, role=Role.RISK)
 def not_loaded(facts: Facts, proof: Finding) -> Advice:
     """Restart the pods, etcd first."""
     return Repair("restart the static pods of the control plane", _restarts_of_outdated_pods(facts))
 
 
-@rule("certificate-not-loaded", AUTHORITY_NOT_LOADED, explains=(CERTIFICATE_ISSUER, CERTIFICATE_REFUSED))
+not_loaded_by_api_server = rule(
+    Link.API_SERVER, "certificate-not-loaded", CERTIFICATE_NOT_LOADED, needs=(API_SERVER_NOT_READY,)
+)(not_loaded.advise)
+
+
+@rule(Link.PROCESS, "certificate-not-loaded", AUTHORITY_NOT_LOADED, explains=(CERTIFICATE_ISSUER, CERTIFICATE_REFUSED))
 def old_authority(facts: Facts, proof: Finding) -> Advice:
     """Restart etcd, and the pods that are known to have old certificates too."""
     assert facts.installation is not None
@@ -372,7 +378,7 @@ def _restarts_of_outdated_pods(facts: Facts) -> tuple[Step, ...]:
 
 
 not_yet_valid = manual(
-    "certificate-not-yet-valid", CERTIFICATE_NOT_YET_VALID, look=lambda facts: suggest(READ_ONLY, "date")
+    Link.PROCESS, "certificate-not-yet-valid", CERTIFICATE_NOT_YET_VALID, look=lambda facts: suggest(READ_ONLY, "date")
 )
 
 

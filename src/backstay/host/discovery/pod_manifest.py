@@ -60,6 +60,14 @@ class Container:
                 return posixpath.normpath(f"{outside}/{path[len(inside.rstrip('/')) :]}") if outside else None
         return None
 
+    def inside(self, host_path: str) -> str | None:
+        """The path under which the container sees a file of the host; None if it does not see that file."""
+        if not self.sees_host:
+            return host_path
+        relative = ((inside, posixpath.relpath(host_path, outside)) for inside, outside in self.mounts if outside)
+        paths = (posixpath.normpath(f"{inside}/{rest}") for inside, rest in relative)
+        return next((path for path in paths if self.on_host(path) == host_path), None)
+
     @property
     def sees_host(self) -> bool:
         """Whether anything from the host is mounted. If not, the paths in the flags are taken as paths of the host."""

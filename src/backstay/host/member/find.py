@@ -135,7 +135,7 @@ def data_directories_of(etcd: Installation) -> tuple[str, ...]:
 def read_log(host: Host, etcd: Installation) -> Log | None:
     """The end of etcd's log; None if it is in none of the usual places. This can hang, so call it in a `Probe`."""
     tail = Members(host).of_installation(etcd).read_log(etcd)
-    return parse_log(tail.place, tail.lines, tail.modified) if tail is not None else None
+    return parse_log(tail.place, tail.lines, tail.modified, tail.restarts) if tail is not None else None
 
 
 def read_log_in_time(host: Host, etcd: Installation) -> Log | None:

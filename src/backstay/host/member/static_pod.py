@@ -18,7 +18,7 @@ from backstay import errors
 from backstay.durable import rewrite, translated
 from backstay.durable.rename import move
 from backstay.errors.unknown import Maybe, Unknown
-from backstay.host import Container, Process
+from backstay.host import Container, Host, Process
 from backstay.host.control_plane import ETCD
 from backstay.host.discovery import FilesOfStoppedHost, HostFiles, Installation, InstallationKind, discover
 from backstay.host.discovery.kubelet import manifests_in, static_pods
@@ -165,12 +165,8 @@ class StaticPodMember(HostMember):
         return max(matching, key=len) in own
 
     def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
-        """An etcd that has just restarted has written little, so earlier logs count too. Their names count the restarts."""
-        paths = sorted(self.host.path(POD_LOGS).glob(ETCD_LOGS[etcd.kind]), key=_modified)
-        starts = 2 if lines <= LOG_LINES else _MOST_LOGS
-        if tails := [read_tail(path, lines) for path in paths[-starts:]]:
-            restarts = int(paths[-1].stem) if paths[-1].stem.isdecimal() else 0
-            yield tails[-1]._replace(lines=[line for tail in tails for line in tail.lines], restarts=restarts)
+        if tail := read_pod_logs(self.host, ETCD_LOGS[etcd.kind], lines):
+            yield tail
 
     def _force_stop(self, *, kill: bool) -> None:
         if self.host.containers is not None:
@@ -245,6 +241,20 @@ class StaticPodMember(HostMember):
             why=f"the recovery had moved the manifest to {self._parked_manifest}; after that, somebody created {self.manifest}",
             next_step="delete the manifest that you do not want to keep",
         )
+
+
+def read_pod_logs(host: Host, pattern: str, lines: int = LOG_LINES) -> LogTail | None:
+    """The end of the logs of a container, which match `pattern` below `POD_LOGS`; None if there is none.
+
+    A program that has just restarted has written little, so earlier logs count too. Their names count the restarts.
+    """
+    paths = sorted(host.path(POD_LOGS).glob(pattern), key=_modified)
+    starts = 2 if lines <= LOG_LINES else _MOST_LOGS
+    tails = [read_tail(path, lines) for path in paths[-starts:]]
+    if not tails:
+        return None
+    restarts = int(paths[-1].stem) if paths[-1].stem.isdecimal() else 0
+    return tails[-1]._replace(lines=[line for tail in tails for line in tail.lines], restarts=restarts)
 
 
 def put_copies_back(aside: Path, manifests: Path, *, exclude: Collection[str] = ()) -> None:

@@ -5,6 +5,10 @@ That is often the address of a load balancer or of kube-vip, which can be down a
 
 from __future__ import annotations
 
+import socket
+import ssl
+from typing import NamedTuple
+
 from backstay.errors import BackstayError
 from backstay.host import Host
 from backstay.host.api_server_readiness import BUSY_SECONDS, is_working
@@ -17,24 +21,44 @@ ADMIN_CONF = "/etc/kubernetes/admin.conf"
 BALANCER_SECONDS = 60.0
 """After a start, a balancer waits for several good health checks, and kube-vip for the lease of its earlier leader."""
 
+_REFUSALS = (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationError)
 
-def why_kubectl_fails(host: Host, clock: Clock, patience: float = 0.0) -> str:
-    """Empty if the address answers within `patience` seconds, or if this user has no admin.conf to try."""
+
+class KubectlResult(NamedTuple):
+    """`problem` is empty if the address works. It `is_refused` if nothing listens there, or if TLS fails."""
+
+    problem: str = ""
+    is_refused: bool = False
+
+
+def try_kubectl(
+    host: Host, clock: Clock, *, patience: float = 0.0, seconds: float = BUSY_SECONDS
+) -> KubectlResult | None:
+    """Ask for up to `patience` seconds, and wait `seconds` for each answer. None if this user has no admin.conf to try."""
     try:
         access = read_access({}, file=host.path(ADMIN_CONF))
     except BackstayError:
-        return ""
+        return None
     if access.plugin is not None:  # a login program may wait for a person
-        return ""
+        return None
     why = ""
+    is_refused = False
     with ApiServer(access, {}, pause=lambda seconds: None) as server:
-        server.seconds = BUSY_SECONDS
+        server.seconds = seconds
         server.repeats_after_timeout = False
         for _ in poll(clock, timeout=patience, interval=1.0):
             try:
                 if is_working(status := server.call("GET", "/readyz").status):
-                    return ""
+                    return KubectlResult()
                 why = f"/readyz answers with HTTP status {status}"
+                is_refused = False
             except BackstayError as problem:
                 why = problem.why or problem.what
-    return f"{access.server}, the address in {ADMIN_CONF}, does not work: {why}"
+                is_refused = problem.__cause__ is None or isinstance(problem.__cause__, _REFUSALS)
+    return KubectlResult(f"{access.server}, the address in {ADMIN_CONF}, does not work: {why}", is_refused)
+
+
+def why_kubectl_fails(host: Host, clock: Clock, patience: float = 0.0) -> str:
+    """Empty if the address answers within `patience` seconds, or if this user has no admin.conf to try."""
+    result = try_kubectl(host, clock, patience=patience)
+    return result.problem if result is not None else ""

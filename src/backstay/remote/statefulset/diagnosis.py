@@ -6,7 +6,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from backstay.doctor.chain import find_cause
 from backstay.doctor.diagnosis import NONE
+from backstay.doctor.rules import place_of
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, stalls, tls
 from backstay.doctor.vitals.ailments import Ailment, Cause
 from backstay.errors.findings import Severity
@@ -20,7 +22,6 @@ from backstay.remote.diagnosis import (
     HostDiagnosis,
     conclude,
     examine_all,
-    rank_of,
     with_stalls,
 )
 from backstay.remote.hosts import Hosts
@@ -113,12 +114,19 @@ def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagn
     """A removed follower may not know of its removal, but the pods that serve do not list it. Pure."""
     lists = [other.members for other in rows if other.state == SERVES and other.members]
     is_unlisted = bool(lists) and all(row.member not in listed and len(listed) < len(rows) for listed in lists)
-    if not is_unlisted or row.state in (SERVES, UNKNOWN) or rank_of(row.cause) <= rank_of(members.removed.cause):
+    removal = place_of(members.removed)
+    has_deeper_cause = row.fault is not None and find_cause([row.fault, removal]) is row.fault
+    if not is_unlisted or row.state in (SERVES, UNKNOWN) or has_deeper_cause:
         return row
     proof = members.MEMBER_REMOVED.at(f"member {row.member}", f"the cluster lists only {', '.join(lists[0])}")
     sentence = f"This pod is not a member of the cluster ({proof.evidence})"
     return replace(
-        row, cause=members.removed.cause, sentence=sentence, severity=Severity.ERROR, findings=(proof, *row.findings)
+        row,
+        cause=members.removed.cause,
+        sentence=sentence,
+        severity=Severity.ERROR,
+        findings=(proof, *row.findings),
+        fault=removal,
     )
 
 

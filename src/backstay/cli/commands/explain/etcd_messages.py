@@ -10,11 +10,12 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from backstay.doctor import signatures
-from backstay.doctor.priority import RULES
+from backstay.doctor.rules import RULES
 from backstay.doctor.signatures import Signature
 from backstay.doctor.subjects import stalls
 from backstay.doctor.subjects.disk import CLOSED_TO_ETCD
 from backstay.doctor.vitals.log_events import PHRASES, EventKind, heavy_key
+from backstay.text.phrases import normalized, says
 
 
 class Message(NamedTuple):
@@ -230,21 +231,21 @@ _LEAST_CELLS, _LONG_CELLS = 7, 12
 
 def find_message(text: str) -> Message | None:
     """The message in a pasted text, or None. A meaning that depends on the host counts only if there is no general one."""
-    pasted = signatures.normalized(text)
+    pasted = normalized(text)
     if signatures.is_harmless(pasted):
         return None
-    if signatures.says(PHRASES[EventKind.SLOW_REQUEST], pasted) and heavy_key(text):
+    if says(PHRASES[EventKind.SLOW_REQUEST], pasted) and heavy_key(text):
         kind = stalls.HEAVY_REQUESTS
         return Message((), kind.meaning, "sudo backstay doctor", kind.remedy, stalls.heavy_requests.cause)
     rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
     # `permission denied` is more often about the person than about etcd.
     sure = (row for row in rows if row.proves is not CLOSED_TO_ETCD)
     known = [
-        *(_message(row) for row in sure if not row.beside or signatures.says(row.beside, pasted)),
+        *(_message(row) for row in sure if not row.beside or says(row.beside, pasted)),
         *MESSAGES,
         *map(_message, rows),
     ]
-    whole = (message for message in known if signatures.says(message.says, pasted))
+    whole = (message for message in known if says(message.says, pasted))
     cut = (message for message in known if any(_is_cut(words.lower(), pasted) for words in message.says))
     return next(whole, None) or next(cut, None)
 

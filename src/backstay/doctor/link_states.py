@@ -1,0 +1,109 @@
+"""The state of each link of the chain, for the screen: a person who sees the broken links can disagree with the cause. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+
+from backstay.doctor.chain import Link, Role
+from backstay.doctor.facts import Facts
+from backstay.doctor.rules import ProvenFault
+from backstay.doctor.subjects import api_server, installation, process, quorum
+from backstay.errors.findings import Severity
+from backstay.errors.unknown import Maybe
+from backstay.host.api_server_readiness import is_working
+from backstay.host.logs import Log
+
+
+class State(StrEnum):
+    """A link is unknown if doctor could not see it, or if this host has none."""
+
+    SOUND = "sound"
+    BROKEN = "broken"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LinkState:
+    """`fact` is what was seen of a broken link. If several hosts were examined, `hosts` are those that have seen it."""
+
+    link: Link
+    state: State
+    fact: str = ""
+    hosts: tuple[str, ...] = ()
+
+
+def link_states(faults: Sequence[ProvenFault], facts: Facts) -> tuple[LinkState, ...]:
+    """All links, from kubectl down."""
+    return tuple(_state_of(link, faults, facts) for link in Link)
+
+
+def merge_links(by_host: Mapping[str, Sequence[LinkState]]) -> tuple[LinkState, ...]:
+    """The links of several hosts, from kubectl down. Hosts that have seen the same share an entry."""
+    hosts: dict[LinkState, list[str]] = {}
+    for host, links in by_host.items():
+        broken = {one.link for one in links if one.state is State.BROKEN}
+        for one in links:
+            if one.state is State.BROKEN or one.link not in broken:
+                hosts.setdefault(one, []).append(host)
+    return tuple(replace(one, hosts=tuple(hosts[one])) for one in sorted(hosts, key=lambda one: one.link))
+
+
+def _state_of(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> LinkState:
+    if fact := _why_broken(link, faults, facts):
+        return LinkState(link=link, state=State.BROKEN, fact=fact)
+    return LinkState(link=link, state=State.SOUND if _is_seen_working(link, facts) else State.UNKNOWN)
+
+
+def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
+    """What was observed, rather than what a rule concludes from it. Empty if the link has no fault that stops requests."""
+    server = facts.api_server
+    rules = [fault.rule for fault in faults]
+    if (
+        link is Link.KUBECTL
+        and server is not None
+        and (api_server.not_ready in rules or api_server.not_reached in rules)
+    ):
+        return server.why_kubectl_fails
+    if link is Link.API_SERVER and server is not None and api_server.not_ready in rules:
+        return api_server.describe(server) if server.is_running else _down(server.log)
+    if link is Link.PROCESS and process.not_running in rules:
+        return _down(facts.log)
+    if link is Link.PROCESS and installation.server_not_running in rules:
+        return _down(facts.server_log)
+    if process.not_running in rules:  # the line of the process says more than the silence of its member
+        faults = [fault for fault in faults if fault.rule is not quorum.unreachable]
+    return next((_fact_of(fault) for fault in faults if fault.link is link and _is_breaking(fault)), "")
+
+
+def _fact_of(fault: ProvenFault) -> str:
+    """The subject of a proof is a file or a log, unless it names one of several members."""
+    names_member = fault.role is Role.DELAY or fault.rule.cause == quorum.unreachable.cause
+    return fault.proof.sentence if names_member else fault.proof.evidence
+
+
+def _is_breaking(fault: ProvenFault) -> bool:
+    return fault.role is not Role.RISK or fault.proof.severity is Severity.ERROR
+
+
+def _down(log: Maybe[Log] | None) -> str:
+    ending = log.ending if isinstance(log, Log) else ""
+    return f"down; {ending or 'no log shows how it ended'}"
+
+
+def _is_seen_working(link: Link, facts: Facts) -> bool:
+    server = facts.api_server
+    match link:
+        case Link.KUBECTL:
+            return server is not None and server.kubectl is not None and not server.why_kubectl_fails
+        case Link.API_SERVER:
+            return server is not None and is_working(server.ready)
+        case Link.QUORUM:
+            return facts.serves or bool(facts.serving_peers)
+        case Link.MEMBER:
+            return facts.serves
+        case Link.PROCESS:
+            return bool(facts.etcd_processes)
+        case Link.HOST:
+            return bool(facts.disks)

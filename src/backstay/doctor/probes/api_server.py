@@ -1,0 +1,76 @@
+"""Asks the API server of this host whether it is ready: directly, and at the address that kubectl uses."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from backstay.doctor.facts import ApiServerFacts, Facts
+from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.probes.log_files import api_server_log
+from backstay.errors.unknown import Maybe, Unknown
+from backstay.host import Host, UnitState
+from backstay.host.api_server_readiness import (
+    ANSWER_SECONDS,
+    BUSY_SECONDS,
+    DEFAULT_PORT,
+    address_of,
+    failed_checks,
+    is_working,
+    settled_readiness,
+)
+from backstay.host.control_plane import API_SERVER, KUBELET
+from backstay.host.logs import Log
+from backstay.host.probe import Probe
+from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, KubectlResult, try_kubectl
+from backstay.runtime.clock import Clock
+
+
+def ask(facts: Facts, clock: Clock, seconds: float) -> int | None:
+    """The HTTP status of /readyz, asked without credentials; None without an answer within `seconds`."""
+    address = _address(facts)
+    return settled_readiness(*address, clock, seconds) if address is not None else None
+
+
+def with_answers(
+    facts: Facts, ready: Probe[int | None], probes: Probes, host: Host, clock: Clock
+) -> ApiServerFacts | None:
+    """The API server with the answer that `ready` gets, with that for kubectl, and with the reasons why it is not ready."""
+    if (server := facts.api_server) is None:
+        return None
+    status = ready.result()
+    server = replace(server, ready=None if isinstance(status, Unknown) else status)
+    seconds = BUSY_SECONDS if is_working(server.ready) else ANSWER_SECONDS
+    kubectl = probes.start("kubectl", lambda: try_kubectl(host, clock, seconds=seconds))
+    if not is_working(server.ready):
+        server = _with_reasons(server, facts, probes, host)
+    result = kubectl.result()
+    if isinstance(result, Unknown):
+        result = KubectlResult(f"the address in {ADMIN_CONF} was tried in vain: {result.why}")
+    return replace(server, kubectl=result)
+
+
+def _with_reasons(server: ApiServerFacts, facts: Facts, probes: Probes, host: Host) -> ApiServerFacts:
+    reading = probes.start("the API server's log", lambda: api_server_log(host, server.unit), calls_program=True)
+    starter = probes.start("the API server's unit", lambda: _starter_of(server, host), calls_program=True)
+    address = _address(facts)
+    checks = failed_checks(*address) if address is not None and server.ready is not None else ()
+    log = reading.result()
+    state = starter.result()
+    return replace(
+        server,
+        failed_checks=checks,
+        log=log if isinstance(log, Log) else None,
+        starter=state if isinstance(state, UnitState) else None,
+    )
+
+
+def _starter_of(server: ApiServerFacts, host: Host) -> Maybe[UnitState] | None:
+    return None if server.is_running or host.units is None else host.units.state(server.unit or KUBELET)
+
+
+def _address(facts: Facts) -> tuple[int, str] | None:
+    """The port and the address of the API server; None if it does not run."""
+    if facts.api_server is None or not (processes := facts.processes_of(API_SERVER)):
+        return None
+    port = int(processes[0].flag("secure-port") or DEFAULT_PORT)
+    return port, address_of({"bind-address": processes[0].flag("bind-address") or ""})

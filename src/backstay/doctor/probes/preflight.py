@@ -1,0 +1,38 @@
+"""Asks `recover` whether it accepts this host, with the function that `recover` calls before each plan. Changes nothing."""
+
+from __future__ import annotations
+
+from backstay import errors
+from backstay.doctor.facts import Facts, Refusal
+from backstay.doctor.probes.machine import last_recovery
+from backstay.errors import BackstayError
+from backstay.host import Host
+from backstay.host.discovery import InstallationKind
+from backstay.host.manual import ManualHost
+from backstay.recover.distributions import distribution_of
+from backstay.recover.host.facts import gather_host
+from backstay.runtime.clock import Clock
+
+
+def refusal_of_recover(facts: Facts, host: Host, clock: Clock) -> Refusal | None:
+    """Why `sudo backstay recover` would refuse this host; None if it accepts the host."""
+    if not _is_stopped_by_recover(facts, host):
+        return None
+    last = last_recovery(host, clock, facts.selected_dir)
+    stopped = last.plan if last is not None and last.has_stopped_control_plane else None
+    try:
+        gather_host(facts.data_dir if facts.has_several_etcds else None, host, clock, stopped)
+    except errors.HostRefused:
+        return None  # this user lacks permissions, but the advice runs as root
+    except BackstayError as problem:
+        return Refusal(why=problem.why or problem.what, next_step=problem.next_step)
+    return None
+
+
+def _is_stopped_by_recover(facts: Facts, host: Host) -> bool:
+    """For a distribution, `recover` only prints steps. A new host has nothing to stop, and pods are judged together."""
+    if facts.discovery is None or facts.data_dir is None or distribution_of(facts.discovery) is not None:
+        return False
+    if facts.kind is InstallationKind.MANUAL:
+        return isinstance(host, ManualHost)
+    return facts.kind not in (None, InstallationKind.STATEFULSET, InstallationKind.EXTERNAL)

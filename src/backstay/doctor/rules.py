@@ -1,0 +1,211 @@
+"""All rules, and the faults that they find. Rules are ordered only within their link; `chain` chooses between the links.
+
+Within a link, the smaller step comes first: a start or a correction loses nothing, and a recovery needs both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from backstay.doctor.chain import Fault, Role
+from backstay.doctor.facts import Facts
+from backstay.doctor.rule import Rule
+from backstay.doctor.subjects import (
+    api_server,
+    data,
+    disk,
+    installation,
+    kubelet,
+    last_words,
+    members,
+    network,
+    process,
+    quorum,
+    quota,
+    releases,
+    settings,
+    stalls,
+    tls,
+)
+from backstay.errors.findings import Finding
+
+_OF_KUBECTL = (api_server.not_reached,)
+_OF_API_SERVER = (
+    api_server.stopped,
+    api_server.wrong_address,
+    api_server.wrong_authority,
+    tls.not_loaded_by_api_server,
+    api_server.not_ready,
+)
+_OF_QUORUM = (
+    quorum.moved,
+    quorum.added_member_is_missing,
+    quorum.lost,
+    quota.exceeded,
+    quorum.slow,
+    process.credentials_refused,
+    stalls.unstable,
+)
+_OF_MEMBER = (
+    # Its data
+    data.behind,
+    settings.cannot_begin,
+    members.old_server_address,
+    data.proxy_beside_member,
+    releases.other_release,
+    data.damaged,
+    members.two_clusters,
+    quorum.diverged,
+    members.emptied,
+    members.removed,
+    members.list_damaged,
+    members.ahead,
+    # Its way to the others, without which it cannot join them
+    network.peer_scheme,
+    network.peer_port_local,
+    network.name_unresolved,
+    network.proxy,
+    tls.of_peer,
+    tls.refused,
+    # Its place in the cluster
+    releases.release_apart,
+    members.no_data,
+    members.learner_waits,
+    members.begun_apart,
+    members.other_history,
+    members.cannot_join,
+    data.log_empty,
+    network.lossy,
+    network.blocked,
+    quorum.unreachable,
+    # While the cluster serves
+    members.history_break,
+    quorum.not_started,
+    members.default_address,
+    members.learner_not_started,
+    stalls.heavy_requests,
+    stalls.slow_network,
+)
+_OF_PROCESS = (
+    # Is there an etcd to examine?
+    last_words.server_refuses,
+    installation.masked,
+    installation.no_installation,
+    installation.nothing_starts_etcd,
+    installation.unit_unreadable,
+    installation.manager_waits,
+    installation.permission_missing,
+    # Its unit or manifest, and its settings
+    kubelet.manifest_missing,
+    process.dependency_failed,
+    process.command_failed,
+    process.incompatible_program,
+    process.memory_refused,
+    process.few_threads,
+    process.notice_ignored,
+    disk.write_forbidden,
+    settings.unreadable,
+    settings.refused,
+    disk.closed_to_etcd,
+    disk.mode_refused,
+    process.program_unusable,
+    process.container_unusable,
+    # Its directories, its certificates, its ports and the lock of its database
+    data.elsewhere,
+    data.data_unmounted,
+    data.log_elsewhere,
+    tls.expired,
+    tls.not_yet_valid,
+    tls.old_authority,
+    tls.wrong,
+    process.suspended,
+    network.port_taken,
+    network.address_not_here,
+    process.locked,
+    # What keeps it running
+    kubelet.fails,
+    kubelet.image_missing,
+    kubelet.pod_not_started,
+    process.few_files,
+    process.wrong_service_type,
+    process.unsupported_processor,
+    process.out_of_memory,
+    # No reason is known.
+    kubelet.copy_in_the_way,
+    kubelet.ended_from_outside,
+    process.solved,
+    last_words.server_failed,
+    process.not_running,
+    installation.server_not_running,
+    process.not_listening,
+    # While it serves
+    tls.not_loaded,
+    kubelet.manifest_copy,
+    settings.forced,
+    stalls.crashes,
+    stalls.starved,
+)
+_OF_HOST = (
+    disk.silent_mount,
+    installation.repair_open,
+    installation.recovery_open,
+    data.data_removed,
+    data.full_and_damaged,
+    disk.full,
+    disk.read_only,
+    disk.no_inodes,
+    disk.failing,
+    disk.wrong_disk,
+    disk.unsuitable,
+    disk.space_refused,
+    disk.log_directory_mounted,
+    kubelet.no_cgroups,
+    disk.too_slow,
+    stalls.slow_disk,
+)
+RULES = (*_OF_HOST, *_OF_PROCESS, *_OF_MEMBER, *_OF_QUORUM, *_OF_API_SERVER, *_OF_KUBECTL)
+
+CONSEQUENCES = frozenset(
+    kind.code
+    for kind in (
+        process.ETCD_NOT_RUNNING,
+        process.ETCD_NOT_LISTENING,
+        installation.SERVER_NOT_RUNNING,
+        quorum.MEMBER_UNREACHABLE,
+        quorum.NO_QUORUM,
+        quorum.NO_LEADER,
+        members.MEMBER_BEHIND,
+        api_server.API_SERVER_NOT_READY,
+        last_words.LAST_ERROR,
+    )
+)
+"""The findings that follow from any cause."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProvenFault(Fault):
+    """A `rule` that applies, and the finding that is its `proof`."""
+
+    rule: Rule
+    proof: Finding
+
+
+def place_of(rule: Rule) -> Fault:
+    """The place of a `rule` in the chain, if it proves a cause."""
+    return Fault(link=rule.link, role=Role.CAUSE, rank=RULES.index(rule))
+
+
+def find_faults(findings: Sequence[Finding], facts: Facts) -> list[ProvenFault]:
+    """A fault for each rule that applies."""
+    codes = {finding.code for finding in findings}
+    faults = []
+    for rank, rule in enumerate(RULES):
+        proofs = (finding for kind in rule.proven_by for finding in findings if finding.code == kind.code)
+        proof = next(proofs, None)
+        if proof is None or any(kind.code not in codes for kind in rule.needs):
+            continue
+        if rule.when is None or rule.when(facts):
+            role = rule.role if isinstance(rule.role, Role) else rule.role(facts, proof)
+            faults.append(ProvenFault(link=rule.link, role=role, rank=rank, rule=rule, proof=proof))
+    return faults

@@ -1,0 +1,148 @@
+"""The walk down the chain: on all pairs of faults, and on the facts of hosts."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import permutations, product
+
+import pytest
+
+from backstay.cli.output.diagnosis import as_data, as_text
+from backstay.doctor import checks
+from backstay.doctor.chain import Fault, Link, Role, find_cause
+from backstay.doctor.diagnosis import diagnose_with
+from backstay.doctor.facts import Facts
+from backstay.doctor.rules import RULES
+from backstay.host import UnitState
+from backstay.host.logs import parse_log
+from backstay.recover.host.admin_kubeconfig import KubectlResult
+from tests.support.incidents.doctor_failures import DAMAGED, DEAD
+from tests.support.incidents.doctor_triggers import TRIGGERS
+from tests.support.incidents.doctor_units import said
+from tests.support.incidents.vital_signs import recorded
+from tests.unit.doctor.healthy import api_server, facts
+
+ALL_FAULTS = [Fault(link=link, role=role) for link, role in product(Link, Role)]
+BREAKING = (Role.CAUSE, Role.SYMPTOM, Role.TIMEOUT)
+SLOW_DISK = "leader syncs in 1.5 s"
+
+
+def pairs(upper_roles: tuple[Role, ...], lower_roles: tuple[Role, ...]) -> list[tuple[Fault, Fault]]:
+    return [
+        (upper, lower)
+        for upper, lower in permutations(ALL_FAULTS, 2)
+        if upper.link < lower.link and upper.role in upper_roles and lower.role in lower_roles
+    ]
+
+
+def test_the_order_in_which_faults_are_found_does_not_matter() -> None:
+    for one, other in pairs(tuple(Role), tuple(Role)):
+        assert find_cause([one, other]) is find_cause([other, one])
+
+
+def test_begun_work_and_endangered_data_come_before_all_else() -> None:
+    for urgent, other in product(ALL_FAULTS, repeat=2):
+        if urgent.role is Role.URGENT and other.role is not Role.URGENT:
+            assert find_cause([other, urgent]) is urgent
+
+
+def test_a_proven_cause_explains_everything_above_it() -> None:
+    assert all(find_cause([upper, lower]) is lower for upper, lower in pairs(BREAKING, (Role.CAUSE,)))
+
+
+def test_a_symptom_never_beats_a_deeper_broken_link() -> None:
+    assert all(find_cause([upper, lower]) is lower for upper, lower in pairs((Role.SYMPTOM, Role.TIMEOUT), BREAKING))
+
+
+def test_a_dead_process_explains_the_api_server_but_neither_damaged_data_nor_a_lost_quorum() -> None:
+    dead = Fault(link=Link.PROCESS, role=Role.SYMPTOM)
+    explained = [link for link in Link if find_cause([Fault(link=link, role=Role.CAUSE, rank=-1), dead]) is dead]
+    assert explained == [Link.KUBECTL, Link.API_SERVER]
+
+
+def test_a_delay_explains_a_timeout_and_nothing_else() -> None:
+    for upper, delay in pairs((*BREAKING, Role.RISK), (Role.DELAY,)):
+        assert (find_cause([upper, delay]) is delay) == (upper.role is Role.TIMEOUT)
+
+
+def test_a_risk_explains_no_broken_link() -> None:
+    assert all(find_cause([upper, risk]) is upper for upper, risk in pairs(BREAKING, (Role.RISK,)))
+
+
+def test_a_member_on_another_host_does_not_explain_a_wrong_flag_of_an_api_server() -> None:
+    flag = Fault(link=Link.API_SERVER, role=Role.CAUSE, host="cp1")
+    assert find_cause([flag, Fault(link=Link.PROCESS, role=Role.CAUSE, host="cp2")]) is flag
+
+
+def test_without_faults_there_is_no_cause() -> None:
+    assert find_cause([]) is None
+
+
+def test_the_rules_of_a_link_stand_together() -> None:
+    assert [rule.link for rule in RULES] == sorted((rule.link for rule in RULES), reverse=True)
+
+
+def stalling(**changes: object) -> Facts:
+    return facts(api_server=replace(api_server(), **changes), vitals=recorded(SLOW_DISK))  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("of", "cause"),
+    [
+        pytest.param(stalling(ready=500, failed_checks=("etcd",)), "slow-disk", id="its check of etcd fails"),
+        pytest.param(stalling(ready=None), "slow-disk", id="no answer"),
+        pytest.param(stalling(kubectl=KubectlResult("HTTP status 500")), "slow-disk", id="kubectl meets the stall"),
+        pytest.param(
+            stalling(is_running=False, ready=None, log=parse_log("log", ["Error: context deadline exceeded"])),
+            "slow-disk",
+            id="it has given up on etcd",
+        ),
+        pytest.param(stalling(ready=500, failed_checks=("kms-providers",)), "api-server-not-ready", id="other check"),
+        pytest.param(
+            stalling(kubectl=KubectlResult("refused", is_refused=True)), "api-server-not-ready", id="no balancer"
+        ),
+        pytest.param(
+            stalling(is_running=False, ready=None, log=parse_log("log", ["Error: unknown flag: --x"])),
+            "api-server-not-ready",
+            id="a wrong flag",
+        ),
+    ],
+)
+def test_a_stalling_disk_is_blamed_for_an_api_server_only_if_that_waits_for_etcd(of: Facts, cause: str) -> None:
+    assert diagnose_with(checks.ALL, of).cause == cause
+
+
+def test_a_silent_member_of_a_cluster_that_serves_does_not_hide_a_broken_api_server() -> None:
+    both = replace(TRIGGERS["member-unreachable"](), api_server=api_server(ready=500))
+    assert both.serves
+    assert said(both).cause == "api-server-not-ready"
+
+
+def test_a_missing_image_comes_before_the_recovery_that_needs_it() -> None:
+    assert said(replace(TRIGGERS["image-missing"](), **DEAD, stored=DAMAGED)).cause == "image-missing"
+
+
+@pytest.mark.parametrize(("unit", "started"), [("", "kubelet"), ("kube-apiserver.service", "kube-apiserver")])
+def test_an_api_server_that_nothing_starts_is_started(unit: str, started: str) -> None:
+    server = replace(api_server(ready=None), is_running=False, unit=unit, starter=UnitState.INACTIVE)
+    assert said(facts(api_server=server)).next_command == f"sudo systemctl start {started}"
+
+
+def test_the_screen_shows_each_broken_link_and_how_a_process_has_ended() -> None:
+    server = replace(api_server(ready=500), failed_checks=("etcd",), kubectl=KubectlResult("it times out"))
+    log = parse_log("etcd.log", ["panic: something new"], restarts=7)
+    of = facts(**DEAD, api_server=server, log=log)
+    lines = as_text(of, said(of), None, verbose=False).splitlines()
+    assert [line for line in lines if line.startswith("       ") and "  " in line.strip()] == [
+        "       kubectl     it times out",
+        "       API server  its check of etcd fails at /readyz",
+        "       etcd        down; 7 restarts; panic: something new",
+    ]
+
+
+def test_json_calls_a_link_sound_only_if_it_was_seen_to_work() -> None:
+    def states(of: Facts) -> list[str]:
+        return [link["state"] for link in as_data(of, checks.ALL, said(of), None, None)["links"]]
+
+    assert states(facts()) == ["unknown", "sound", "sound", "sound", "sound", "sound"]
+    assert states(facts(**DEAD, api_server=None)) == ["unknown", "unknown", "unknown", "unknown", "broken", "sound"]
