@@ -42,7 +42,9 @@ INTEGRATION = Suite(
     ),
     budget_minutes=25,
 )  # fmt: skip
-RECOVERY = Suite(name="test-recovery", folders=("game_day", "recovery"), budget_minutes=75, limit_seconds=900)
+RECOVERY = Suite(
+    name="test-recovery", folders=("game_day", "outages", "recovery"), budget_minutes=75, limit_seconds=900
+)
 SOAK = Suite(name="soak", folders=("soak",), limit_seconds=900)
 ENDURANCE = Suite(name="test-endurance", folders=("endurance",), limit_seconds=6 * 3600)
 LABS = Suite(name="labs", folders=("labs",))

@@ -32,8 +32,8 @@ from backstay.runtime.clock import SystemClock
 _UNUSED = tuple(f"backstay.{name}" for name in ("console", "lab", "server", "testing", "cli.commands.ctl"))
 
 
-def serve(address: str) -> NoReturn:
-    """Each connection sends a request as one line of JSON, and gets two lines: the process id, and the exit status."""
+def load_modules() -> None:
+    """Load what the commands need, so that a forked process has it."""
     for module in pkgutil.walk_packages(backstay.__path__, "backstay."):
         if not module.name.startswith(_UNUSED):
             with contextlib.suppress(ImportError):  # of an optional library
@@ -41,6 +41,11 @@ def serve(address: str) -> NoReturn:
                     if isinstance(value, type):
                         dataclasses.is_dataclass(value)  # each command would otherwise complete its `quick_dataclass`es
     gc.freeze()
+
+
+def serve(address: str) -> NoReturn:
+    """Each connection sends a request as one line of JSON, and gets two lines: the process id, and the exit status."""
+    load_modules()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     with socket.create_server(address, family=socket.AF_UNIX) as server:
         os.write(1, b"\n")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import re
 import ssl
 import string
@@ -10,8 +9,6 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 import trustme
-import yaml
-from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from tests.support.harness import peers
@@ -19,6 +16,14 @@ from tests.support.hosts.installers import INSTALLERS
 from tests.support.hosts.kubelet import DATA, MANIFESTS, PKI
 from tests.support.kubernetes.encrypted_values import configuration
 from tests.support.life.client import ApiServer
+from tests.support.life.kubeadm import (
+    api_server_flags,
+    url_of,
+    write_account_keys,
+    write_admin_conf,
+    write_authority,
+    write_pod,
+)
 from tests.support.life.machine import CAPTURED, Machine, Screen, eventually, read_screen
 from tests.support.life.plans import Setup
 from tests.support.life.site import Site
@@ -121,7 +126,7 @@ class Cluster:
             self.await_api_servers()
 
     def _add_member(self, machine: Machine) -> None:
-        add = f"member add {machine.name} --peer-urls {_url(machine, 2380)}"
+        add = f"member add {machine.name} --peer-urls {url_of(machine, 2380)}"
         eventually(lambda: _etcdctl(self.members[0], add).status == 0, "etcd accepts no member")
         self.members.append(machine)
         self._install_etcd(machine, joins=True)
@@ -169,60 +174,38 @@ class Cluster:
     def _install_etcd(self, machine: Machine, *, joins: bool) -> None:
         self._issue_for_etcd(machine)
         machine.path(DATA).mkdir(0o700)
-        members = ",".join(f"{member.name}={_url(member, 2380)}" for member in self.members)
+        members = ",".join(f"{member.name}={url_of(member, 2380)}" for member in self.members)
         flags = INSTALLERS["kubeadm"].flags_of(machine.name, machine.address, members, joins=joins)
-        _write_pod(machine, "etcd", f"{peers.newest().version}-0", flags, [DATA, f"{PKI}/etcd"])
+        write_pod(machine, "etcd", f"{peers.newest().version}-0", flags, [DATA, f"{PKI}/etcd"])
 
     def install_api_server(self, machine: Machine) -> None:
         """Write its files anew, and start it."""
         self.stop(machine, "kube-apiserver")
         self._issue_for_api_server(machine)
-        etcds = [_url(member, 2379) for member in self.members] if self.api_machine else ["https://127.0.0.1:2379"]
-        flags = {
-            "advertise-address": machine.address,
-            "authorization-mode": "Node,RBAC",
-            "client-ca-file": f"{PKI}/ca.crt",
-            "etcd-cafile": f"{PKI}/etcd/ca.crt",
-            "etcd-certfile": f"{PKI}/apiserver-etcd-client.crt",
-            "etcd-keyfile": f"{PKI}/apiserver-etcd-client.key",
-            "etcd-servers": ",".join(etcds),
-            "secure-port": "6443",
-            "service-account-issuer": "https://kubernetes.default.svc",
-            "service-account-key-file": f"{PKI}/sa.pub",
-            "service-account-signing-key-file": f"{PKI}/sa.key",
-            "service-cluster-ip-range": "10.96.0.0/16",
-            "tls-cert-file": f"{PKI}/apiserver.crt",
-            "tls-private-key-file": f"{PKI}/apiserver.key",
-        }
+        etcds = [url_of(member, 2379) for member in self.members] if self.api_machine else ["https://127.0.0.1:2379"]
+        flags = api_server_flags(machine, etcds)
         mounts = [PKI]
         if self.setup.is_encrypted:
             machine.write(ENCRYPTION, configuration(*self.encryption_keys), 0o600)
             flags["encryption-provider-config"] = ENCRYPTION
             mounts.append(ENCRYPTION.rpartition("/")[0])
-        _write_pod(machine, "kube-apiserver", f"v{peers.newest_kubernetes().version}", flags, mounts)
+        write_pod(machine, "kube-apiserver", f"v{peers.newest_kubernetes().version}", flags, mounts)
 
     def _issue_for_etcd(self, machine: Machine) -> None:
-        _write_authority(machine, "etcd/ca", self._etcd_authority)
+        write_authority(machine, "etcd/ca", self._etcd_authority)
         for name in ("etcd/server", "etcd/peer"):
             self._issue(machine, name, self._etcd_authority, machine.name)
         for name, user in _ETCD_CLIENTS.items():
             self._issue(machine, name, self._etcd_authority, user)
 
     def _issue_for_api_server(self, machine: Machine) -> None:
-        _write_authority(machine, "ca", self._authority)
+        write_authority(machine, "ca", self._authority)
         self._issue(machine, "apiserver", self._authority, "kube-apiserver")
         if machine is self.api_machine:
             machine.write(f"{PKI}/etcd/ca.crt", self._etcd_authority.cert_pem.bytes())
             self._issue(machine, "apiserver-etcd-client", self._etcd_authority, "kube-apiserver")
-        pem, formats = serialization.Encoding.PEM, serialization.PrivateFormat
-        private = self._account_keys[0].private_bytes(pem, formats.TraditionalOpenSSL, serialization.NoEncryption())
-        public = (key.public_key() for key in self._account_keys)
-        machine.write(f"{PKI}/sa.key", private, 0o600)
-        machine.write(
-            f"{PKI}/sa.pub",
-            b"".join(key.public_bytes(pem, serialization.PublicFormat.SubjectPublicKeyInfo) for key in public),
-        )
-        machine.write("/etc/kubernetes/admin.conf", self._kubeconfig(machine), 0o600)
+        write_account_keys(machine, self._account_keys)
+        write_admin_conf(machine, self._authority, self._administrator)
 
     def _issue(self, machine: Machine, name: str, authority: trustme.CA, common_name: str) -> None:
         """The certificate is valid for a year, by the clock of the site and by that of etcd."""
@@ -231,55 +214,6 @@ class Cluster:
         machine.write(f"{PKI}/{name}.crt", issued.cert_chain_pems[0].bytes())
         machine.write(f"{PKI}/{name}.key", issued.private_key_pem.bytes(), 0o600)
 
-    def _kubeconfig(self, machine: Machine) -> str:
-        def encoded(pem: trustme.Blob) -> str:
-            return base64.b64encode(pem.bytes()).decode()
-
-        server = {"server": _url(machine, 6443), "certificate-authority-data": encoded(self._authority.cert_pem)}
-        user = {
-            "client-certificate-data": encoded(self._administrator.cert_chain_pems[0]),
-            "client-key-data": encoded(self._administrator.private_key_pem),
-        }
-        return yaml.safe_dump(
-            {
-                "apiVersion": "v1",
-                "kind": "Config",
-                "clusters": [{"name": "kubernetes", "cluster": server}],
-                "users": [{"name": "admin", "user": user}],
-                "contexts": [{"name": "admin", "context": {"cluster": "kubernetes", "user": "admin"}}],
-                "current-context": "admin",
-            }
-        )
-
-
-def _url(machine: Machine, port: int) -> str:
-    return f"https://{machine.address}:{port}"
-
 
 def _etcdctl(machine: Machine, command: str) -> Screen:
     return read_screen(machine.start(f"{_ETCDCTL} {command}".split(), {}, **CAPTURED))
-
-
-def _write_authority(machine: Machine, name: str, authority: trustme.CA) -> None:
-    machine.write(f"{PKI}/{name}.crt", authority.cert_pem.bytes())
-    machine.write(f"{PKI}/{name}.key", authority.private_key_pem.bytes(), 0o600)
-
-
-def _write_pod(machine: Machine, name: str, tag: str, flags: dict[str, str], mounts: Sequence[str]) -> None:
-    container = {
-        "name": name,
-        "image": f"registry.k8s.io/{name}:{tag}",
-        "command": [name, *(f"--{flag}={value}" for flag, value in sorted(flags.items()))],
-        "volumeMounts": [{"name": f"v{number}", "mountPath": path} for number, path in enumerate(mounts)],
-    }
-    volumes = [
-        {"name": f"v{number}", "hostPath": {"path": path, "type": "DirectoryOrCreate"}}
-        for number, path in enumerate(mounts)
-    ]
-    pod = {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": name, "namespace": "kube-system"},
-        "spec": {"hostNetwork": True, "containers": [container], "volumes": volumes},
-    }
-    machine.write(f"{MANIFESTS}/{name}.yaml", yaml.safe_dump(pod), 0o600)

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import shlex
 import shutil
@@ -28,6 +29,7 @@ USER = "admin"
 PATH = "/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
 DISKS = ("/var/lib", "/var/log", "/var/tmp", "/run", "/opt", "/mnt", "/media", "/home", "/tmp", "/usr/local/sbin")
 PATIENCE_SECONDS = 400
+_CLONE_NEWPID = 0x20000000
 _PYTHON = os.path.realpath(sys.executable)
 _PROGRAMS = Path(__file__).with_name("programs")
 _NEEDED = ("unshare", "nsenter", "setpriv", "ip", "sudo", "useradd", "pkill")
@@ -162,6 +164,17 @@ class Machine:
         return subprocess.Popen(
             [*entry, *words], env={**NO_SANDBOX, "PATH": PATH, "LANG": "C.UTF-8", **variables}, **streams
         )
+
+    def start_daemon(self, words: Sequence[str], variables: Mapping[str, str], **more: Any) -> subprocess.Popen[bytes]:
+        """Like `start`, but the result is the program itself, so it gets signals. nsenter forks to enter a PID namespace."""
+        entry = ["nsenter", f"--target={self.pid}", "--net", "--mount", "--uts"]
+        libc = ctypes.CDLL(None)
+        with open("/proc/self/ns/pid") as own, open(f"/proc/{self.pid}/ns/pid") as inner:
+            assert libc.setns(inner.fileno(), _CLONE_NEWPID) == 0
+            try:
+                return subprocess.Popen([*entry, *words], env={"PATH": PATH, **variables}, **more)
+            finally:
+                assert libc.setns(own.fileno(), _CLONE_NEWPID) == 0
 
     def log_in(self, line: str, variables: Mapping[str, str], **streams: Any) -> subprocess.Popen[bytes]:
         """Start a line in the shell of the user."""

@@ -7,13 +7,9 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
-import json
 import os
-import socket
-import socketserver
 import subprocess
 import tempfile
-import threading
 import time
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
@@ -23,6 +19,7 @@ from typing import Any, TextIO
 from backstay.crypto.key_slots import identity_of
 from tests.support.harness import peers
 from tests.support.life.machine import Machine, Screen
+from tests.support.life.stand_ins import answering, ssh
 from tests.support.life.systemd import Systemd
 from tests.support.services.alert_servers import web_hook
 from tests.support.services.blob_servers import S3Server
@@ -76,7 +73,7 @@ class Site:
         opened.enter_context(private_network())
         self.alert_address = opened.enter_context(web_hook(self.alerts, host=ADDRESS))
         self.bucket = opened.enter_context(Bucket(peers.tool("versitygw"), directory, is_quick=True))
-        self._serve_programs()
+        opened.enter_context(answering(self._shared, self._answer))
         opened.callback(lambda: [self.destroy(machine) for machine in list(self.machines.values())])
         self._booted = 0
         self._offset = -_PAST
@@ -140,39 +137,11 @@ class Site:
         unplug(machine)
         self.machines.pop(machine.name).destroy()
 
-    def _serve_programs(self) -> None:
-        site = self
-
-        class Handler(socketserver.BaseRequestHandler):
-            def handle(self) -> None:
-                request, streams, _, _ = socket.recv_fds(self.request, 1 << 16, 3)
-                try:
-                    screen = site._answer(**json.loads(request), streams=streams)
-                    os.write(streams[2 if screen.status else 1], screen.text.encode())
-                except BrokenPipeError:
-                    return
-                finally:
-                    for stream in streams:
-                        os.close(stream)
-                with contextlib.suppress(BrokenPipeError):
-                    self.request.sendall(b"%d" % screen.status)
-
-        address = self._shared / "programs.sock"
-        server = self._opened.enter_context(socketserver.ThreadingUnixStreamServer(str(address), Handler))
-        address.chmod(0o777)
-        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
-        self._opened.callback(server.shutdown)
-
     def _answer(self, machine: str, words: Sequence[str], streams: Sequence[int]) -> Screen:
         program, *arguments = words
-        if program != "ssh":
-            return getattr(self.systemd[machine], program)(arguments)
-        name, *line = arguments[arguments.index("--") + 1 :] if "--" in arguments else arguments
-        target = next((each for each in self.machines.values() if name in (each.name, each.address)), None)
-        if target is None:
-            return Screen(255, f"ssh: connect to host {name} port 22: No route to host\n")
-        session = target.log_in(" ".join(line), {}, stdin=streams[0], stdout=streams[1], stderr=streams[2])
-        return Screen(session.wait(), "")
+        if program == "ssh":
+            return ssh(self.machines.values(), arguments, streams)
+        return getattr(self.systemd[machine], program)(arguments)
 
 
 @contextlib.contextmanager

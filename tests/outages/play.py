@@ -1,0 +1,52 @@
+"""Plays one case."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from dataclasses import dataclass
+
+from tests.outages.administrator import Administrator
+from tests.outages.cases import Case
+from tests.outages.cluster import Cluster, Run, require_template
+from tests.outages.outage import Outage
+from tests.outages.referee import GiveUp, Referee
+
+
+@dataclass(frozen=True, kw_only=True)
+class Result:
+    """The case has passed if there are no `misses`."""
+
+    case: Case
+    first_cause: str
+    steps: int
+    seconds: float
+    misses: tuple[str, ...]
+    transcript: str
+
+    def __str__(self) -> str:
+        verdict = f"MISS: {'; '.join(self.misses)}" if self.misses else "ok"
+        return f"{self.case} | {self.first_cause} | steps: {self.steps} | {self.seconds:.0f} s | {verdict}"
+
+
+def play(case: Case, run: Run) -> Result:
+    require_template(case.layout, run)
+    transcript: list[str] = []
+    began = time.monotonic()
+    with contextlib.ExitStack() as opened:
+        outage = Outage(case, Cluster(case.layout, run, opened))
+        outage.begin()
+        referee = Referee(outage)
+        try:
+            Administrator(outage, referee, transcript).work()
+            referee.check_end()
+        except GiveUp as reason:
+            referee.misses.append(str(reason))
+    return Result(
+        case=case,
+        first_cause=referee.diagnoses[0].cause if referee.diagnoses else "-",
+        steps=referee.steps,
+        seconds=time.monotonic() - began,
+        misses=tuple(referee.misses),
+        transcript="\n".join(transcript),
+    )

@@ -1,0 +1,116 @@
+"""Judges `doctor`'s advice in one case. It knows the faults, and knows backstay only by its screens."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from tests.outages.cases import Injected
+from tests.outages.cluster import LATER, SAVED
+from tests.outages.faults import Repair
+from tests.outages.outage import Outage
+
+STEPS_PER_FAULT = 3
+_OF_A_START = ("none", "unknown", "api-server-not-ready", "member-unreachable", "quorum-lost", "etcd-not-running")
+_ERROR = re.compile(r"^(?:Error: |Traceback ).*", re.MULTILINE)
+
+
+class GiveUp(Exception):
+    """The advice leads no further."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Diagnosis:
+    """One screen of `doctor`, on `host`."""
+
+    host: str
+    cause: str
+    sentence: str
+    decision: str
+    next_line: str
+    screen: str
+
+    @property
+    def essence(self) -> tuple[str, ...]:
+        """What the screen says, without times and counts."""
+        return self.host, self.cause, re.sub(r"(?<!cp)\d+", "", self.sentence), self.decision, self.next_line
+
+
+class Referee:
+    """`misses` are the broken promises. `unnamed` are the faults for which no step has been taken."""
+
+    def __init__(self, outage: Outage) -> None:
+        self._outage, self._case = outage, outage.case
+        self.unnamed = list(outage.case.faults)
+        self.misses: list[str] = []
+        self.diagnoses: list[Diagnosis] = []
+        self.steps = 0
+        self._problem = ""
+
+    def is_content(self) -> bool:
+        """Whether the cluster works, and has every acknowledged key that no fault has destroyed."""
+        is_destroyed = self._case.smallest is Repair.RESTORE and any(
+            one.fault.destroys_keys for one in self._case.faults
+        )
+        self._problem = self._outage.what_fails()
+        if not self._problem and (missing := self._outage.missing(SAVED if is_destroyed else SAVED | LATER)):
+            self._problem = f"{len(missing)} acknowledged keys are missing"
+        return not self._problem
+
+    def named_by(self, diagnosis: Diagnosis) -> list[Injected]:
+        """The faults that a screen names, with their host. Those without a step so far come first."""
+        named = (each for each in self._case.faults if self._names(diagnosis, each))
+        return sorted(named, key=lambda each: each not in self.unnamed)
+
+    def may_be_early(self, diagnosis: Diagnosis) -> bool:
+        """Whether the screen could be due to a program that a busy machine has not started yet."""
+        return self._is_unchanged(diagnosis) or (diagnosis.cause in _OF_A_START and not self.named_by(diagnosis))
+
+    def check_diagnosis(self, diagnosis: Diagnosis) -> None:
+        if not self.diagnoses and not self.named_by(diagnosis):
+            self.misses.append("the first screen names no fault")
+        is_unchanged = self._is_unchanged(diagnosis)
+        self.diagnoses.append(diagnosis)
+        if is_unchanged:
+            raise GiveUp(f"a screen returns unchanged ({diagnosis.cause}), and {self._problem}")
+
+    def check_step(self, diagnosis: Diagnosis, *, is_possible: bool, mended: Sequence[Injected]) -> None:
+        if not is_possible:
+            raise GiveUp(f"nothing to do after `{diagnosis.cause}`, but {self._problem}")
+        self.count_step()
+        self.unnamed = [each for each in self.unnamed if each not in mended]
+
+    def count_step(self) -> None:
+        if self.steps == STEPS_PER_FAULT * len(self._case.faults):
+            raise GiveUp(f"after {self.steps} steps, {self._problem}")
+        self.steps += 1
+
+    def check_command(self, line: str, screen: str) -> None:
+        """A recovery that has done its work may wait in vain for a program with another fault. That is no refusal."""
+        if "backstay" in line and (error := _ERROR.search(screen)) and "code: component-stuck" not in screen:
+            raise GiveUp(f"`{line}` refuses: {error[0]}")
+
+    def check_end(self) -> None:
+        """Only a member whose fault needs it may get other data, unless the majority is lost."""
+        if not self.diagnoses:
+            self.misses.append("the faults have caused no outage")
+        needy = {each.host for each in self._case.faults if each.fault.smallest is Repair.JOIN}
+        if self._case.smallest <= Repair.JOIN and (replaced := self._outage.with_new_data() - needy):
+            smallest = self._case.smallest.name.lower()
+            self.misses.append(
+                f"the data of {', '.join(sorted(replaced))} was replaced, although `{smallest}` was enough"
+            )
+
+    def _is_unchanged(self, diagnosis: Diagnosis) -> bool:
+        return any(diagnosis.essence == earlier.essence for earlier in self.diagnoses)
+
+    def _names(self, diagnosis: Diagnosis, injected: Injected) -> bool:
+        fault, words = injected.fault, " ".join(diagnosis.screen[diagnosis.screen.find("CAUSE:") :].split())
+        is_there = not self._case.types_hosts and diagnosis.host == injected.host
+        has_host = (
+            is_there
+            or fault.is_of_cluster
+            or re.search(rf"{injected.host}|10\.9\.0\.{injected.host[-1]}", diagnosis.sentence)
+        )
+        return diagnosis.cause in fault.causes and bool(has_host) and bool(re.search(fault.clue, words))

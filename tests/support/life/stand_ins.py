@@ -1,0 +1,57 @@
+"""The test's side of `programs/stand_in.py`: it answers when a machine runs `systemctl`, `journalctl` or `ssh`."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import socket
+import socketserver
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+
+from tests.support.life.machine import Machine, Screen
+
+Answer = Callable[[str, Sequence[str], Sequence[int]], Screen]
+"""Gets the name of the machine, the command line, and the three standard streams of the caller."""
+
+
+@contextlib.contextmanager
+def answering(shared: Path, answer: Answer) -> Iterator[None]:
+    """Listen in the directory `shared`, which each machine has at /opt/site."""
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            request, streams, _, _ = socket.recv_fds(self.request, 1 << 16, 3)
+            call = json.loads(request)
+            try:
+                screen = answer(call["machine"], call["words"], streams)
+                with open(streams[2 if screen.status else 1], "wb", closefd=False) as stream:
+                    stream.write(screen.text.encode())
+            except BrokenPipeError:
+                return
+            finally:
+                for descriptor in streams:
+                    os.close(descriptor)
+            with contextlib.suppress(BrokenPipeError):
+                self.request.sendall(b"%d" % screen.status)
+
+    address = shared / "programs.sock"
+    with socketserver.ThreadingUnixStreamServer(str(address), Handler) as server:
+        address.chmod(0o777)
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
+
+
+def ssh(machines: Iterable[Machine], arguments: Sequence[str], streams: Sequence[int]) -> Screen:
+    """Run a line as the user of one of the `machines`."""
+    name, *line = arguments[arguments.index("--") + 1 :] if "--" in arguments else arguments
+    target = next((each for each in machines if name in (each.name, each.address)), None)
+    if target is None:
+        return Screen(255, f"ssh: connect to host {name} port 22: No route to host\n")
+    session = target.log_in(" ".join(line), {}, stdin=streams[0], stdout=streams[1], stderr=streams[2])
+    return Screen(session.wait(), "")
