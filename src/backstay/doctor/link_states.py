@@ -65,7 +65,7 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
         and server is not None
         and (api_server.not_ready in rules or api_server.not_reached in rules)
     ):
-        return server.why_kubectl_fails
+        return server.kubectl.why if server.kubectl is not None else ""
     if link is Link.API_SERVER and server is not None and api_server.not_ready in rules:
         return api_server.describe(server) if server.is_running else _down(server.log)
     if link is Link.PROCESS and process.not_running in rules:
@@ -74,13 +74,16 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
         return _down(facts.server_log)
     if process.not_running in rules:  # the line of the process says more than the silence of its member
         faults = [fault for fault in faults if fault.rule is not quorum.unreachable]
-    return next((_fact_of(fault) for fault in faults if fault.link is link and _is_breaking(fault)), "")
+    return next((_fact_of(fault, facts) for fault in faults if fault.link is link and _is_breaking(fault)), "")
 
 
-def _fact_of(fault: ProvenFault) -> str:
+def _fact_of(fault: ProvenFault, facts: Facts) -> str:
     """The subject of a proof is a file or a log, unless it names one of several members."""
-    names_member = fault.role is Role.DELAY or fault.rule.cause == quorum.unreachable.cause
-    return fault.proof.sentence if names_member else fault.proof.evidence
+    if fault.role is Role.DELAY or fault.rule.cause == quorum.unreachable.cause:
+        return fault.proof.sentence
+    if fault.link is Link.MEMBER and fault.rule.summary is not None:  # the evidence of damage is too technical
+        return fault.rule.summary(facts)
+    return fault.proof.evidence
 
 
 def _is_breaking(fault: ProvenFault) -> bool:

@@ -24,6 +24,7 @@ from tests.unit.doctor.healthy import api_server, facts
 
 ALL_FAULTS = [Fault(link=link, role=role) for link, role in product(Link, Role)]
 BREAKING = (Role.CAUSE, Role.SYMPTOM, Role.TIMEOUT)
+ADDRESS = "https://127.0.0.1:6443"
 SLOW_DISK = "leader syncs in 1.5 s"
 
 
@@ -91,7 +92,9 @@ def stalling(**changes: object) -> Facts:
     [
         pytest.param(stalling(ready=500, failed_checks=("etcd",)), "slow-disk", id="its check of etcd fails"),
         pytest.param(stalling(ready=None), "slow-disk", id="no answer"),
-        pytest.param(stalling(kubectl=KubectlResult("HTTP status 500")), "slow-disk", id="kubectl meets the stall"),
+        pytest.param(
+            stalling(kubectl=KubectlResult(ADDRESS, "HTTP status 500")), "slow-disk", id="kubectl meets the stall"
+        ),
         pytest.param(
             stalling(is_running=False, ready=None, log=parse_log("log", ["Error: context deadline exceeded"])),
             "slow-disk",
@@ -99,7 +102,9 @@ def stalling(**changes: object) -> Facts:
         ),
         pytest.param(stalling(ready=500, failed_checks=("kms-providers",)), "api-server-not-ready", id="other check"),
         pytest.param(
-            stalling(kubectl=KubectlResult("refused", is_refused=True)), "api-server-not-ready", id="no balancer"
+            stalling(kubectl=KubectlResult(ADDRESS, "refused", is_refused=True)),
+            "api-server-not-ready",
+            id="no balancer",
         ),
         pytest.param(
             stalling(is_running=False, ready=None, log=parse_log("log", ["Error: unknown flag: --x"])),
@@ -129,7 +134,7 @@ def test_an_api_server_that_nothing_starts_is_started(unit: str, started: str) -
 
 
 def test_the_screen_shows_each_broken_link_and_how_a_process_has_ended() -> None:
-    server = replace(api_server(ready=500), failed_checks=("etcd",), kubectl=KubectlResult("it times out"))
+    server = replace(api_server(ready=500), failed_checks=("etcd",), kubectl=KubectlResult(ADDRESS, "it times out"))
     log = parse_log("etcd.log", ["panic: something new"], restarts=7)
     of = facts(**DEAD, api_server=server, log=log)
     lines = as_text(of, said(of), None, verbose=False).splitlines()

@@ -15,7 +15,7 @@ from backstay.doctor.diagnosis import diagnose_with, run_checks
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.disks import private_paths
 from backstay.doctor.subjects import releases
-from backstay.doctor.vitals.counters import Counters, period_until, reading_of
+from backstay.doctor.vitals.counters import Counters, Period, period_until, reading_of
 from backstay.doctor.vitals.member import Vitals
 from backstay.doctor.vitals.symptoms import find_symptoms
 from backstay.errors.findings import Severity, worst
@@ -173,3 +173,21 @@ def test_a_lossy_link_is_not_called_a_firewall() -> None:
 
 def test_lost_packets_are_shown_beside_any_cause() -> None:
     assert "to cp3: 11 of 30 attempts" in screen(replace(TRIGGERS["disk-full"](), lost_connections={"cp3": 11}))
+
+
+def test_the_starts_that_the_metrics_show_before_a_repair_are_no_symptom() -> None:
+    first, second, third = watched()
+    starts = (
+        Period(start=TIME - ago - 60, end=TIME - ago, gain=Counters(), is_since_start=True)
+        for ago in range(600, 0, -120)
+    )
+    second = replace(second, log=None, periods=tuple(starts))
+    assert [one.fact for one in find_symptoms((first, second, third))] == ["5 starts in the last hour"]
+    assert find_symptoms((first, replace(second, repaired=TIME - 150), third)) == []
+
+
+def test_the_remedy_of_a_warning_stands_right_below_it_and_the_last_line_does_not_repeat_it() -> None:
+    clock = screen(replace(TRIGGERS["clock-unsynchronized"](), vitals=[replace(one, log=None) for one in watched()]))
+    assert "not synchronized) TO DO: install and start chrony" in clock
+    assert clock.endswith("NEXT: sudo timedatectl set-ntp true")
+    assert "NEXT" not in screen(TRIGGERS["no-backup"]())

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
+from backstay.doctor.chain import Fault, Link, Role
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import Command
 from backstay.errors.unknown import Unknown
@@ -44,3 +46,45 @@ def test_the_firewall_is_shown_on_the_host_that_the_failed_connections_share(blo
             diagnosis.HostDiagnosis(host=seen.host, cause="none", sentence="", severity=Severity.NOTE, seen=seen)
         )
     assert diagnosis.conclude(rows, Command("--hosts cp1,cp2,cp3"), None).next_command.startswith("ssh cp3 ")
+
+
+def row(host: str, state: str, cause: str = "none", fault: Fault | None = None, **more: Any) -> diagnosis.HostDiagnosis:
+    """The row of a host of three, whose own step is to type the name of its cause."""
+    severity = Severity.NOTE if cause == "none" else Severity.ERROR
+    return diagnosis.HostDiagnosis(
+        **{"host": host, "member": host, "state": state, "cause": cause, "sentence": cause, "severity": severity},
+        **{"fault": fault, "next_command_by_ssh": f"{host} {cause}", **more},
+    )
+
+
+STOPPED = row("cp3", diagnosis.DOWN, "etcd-not-running", Fault(link=Link.PROCESS, role=Role.SYMPTOM))
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        row("cp1", diagnosis.RUNS, "quorum-lost", Fault(link=Link.QUORUM, role=Role.CAUSE)),
+        row(
+            "cp1", diagnosis.DOWN, "database-damaged", Fault(link=Link.MEMBER, role=Role.CAUSE), needs_other_hosts=True
+        ),
+        row("cp1", diagnosis.UNKNOWN, "host-unreachable"),
+        row("cp1", diagnosis.UNKNOWN, "checks-unfinished", is_unfinished=True),
+        row("cp1", diagnosis.SERVES, "disk-full", Fault(link=Link.HOST, role=Role.CAUSE)),
+        row("cp1", diagnosis.SERVES, "api-server-not-ready", Fault(link=Link.API_SERVER, role=Role.SYMPTOM)),
+    ],
+    ids=lambda other: other.cause,
+)
+def test_a_stopped_member_is_started_before_any_larger_step(other: diagnosis.HostDiagnosis) -> None:
+    assert diagnosis._row_with_cause([other, STOPPED], ()) is STOPPED
+    assert diagnosis._row_with_cause([STOPPED, other], ()) is STOPPED
+
+
+def test_a_member_outside_the_list_of_hosts_can_be_called_gone_on_the_first_screen() -> None:
+    world = World.of((Condition.SERVING,) * 3, Store.FILLED, Backup.NONE)
+    silent = Fault(link=Link.MEMBER, role=Role.RISK)
+    rows = [
+        row(seen.host, diagnosis.SERVES, "member-unreachable", silent, seen=seen, members=("cp1", "cp2", "cp3"))
+        for seen in seen_by_hosts(world, reads_sources=False).members[:2]
+    ]
+    answer = diagnosis.conclude(rows, Command("--hosts cp1,cp2"), None)
+    assert "`backstay recover --hosts cp1,cp2 --gone cp3`" in answer.decision

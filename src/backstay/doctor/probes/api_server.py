@@ -21,7 +21,7 @@ from backstay.host.api_server_readiness import (
 from backstay.host.control_plane import API_SERVER, KUBELET
 from backstay.host.logs import Log
 from backstay.host.probe import Probe
-from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, KubectlResult, try_kubectl
+from backstay.recover.host.admin_kubeconfig import KubectlResult, try_kubectl
 from backstay.runtime.clock import Clock
 
 
@@ -45,7 +45,7 @@ def with_answers(
         server = _with_reasons(server, facts, probes, host)
     result = kubectl.result()
     if isinstance(result, Unknown):
-        result = KubectlResult(f"the address in {ADMIN_CONF} was tried in vain: {result.why}")
+        result = KubectlResult("the server of kubectl", result.why)
     return replace(server, kubectl=result)
 
 

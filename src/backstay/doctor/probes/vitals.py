@@ -103,6 +103,7 @@ def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
 def _joined(target: _Target, of_host: Vitals) -> _Target:
     vitals = replace(
         target.vitals,
+        repaired=of_host.repaired,
         log=of_host.log,
         log_command=of_host.log_command,
         pressure=of_host.pressure,
@@ -251,7 +252,12 @@ def _with_host(member: Vitals, facts: Facts, host: Host) -> Vitals:
     """Add what only the member's own host knows."""
     if not member.is_local or (etcd := facts.installation) is None:
         return member
-    member = replace(member, pressure=kernel_load.pressure_text(host), main_client=_main_client(facts))
+    member = replace(
+        member,
+        pressure=kernel_load.pressure_text(host),
+        main_client=_main_client(facts),
+        repaired=_last_intervention(host, member.now),
+    )
     found = Probes().start("etcd's log", lambda: _with_log(member, etcd, facts, host), calls_program=True).result()
     return member if isinstance(found, Unknown) else found
 
@@ -262,8 +268,8 @@ def _main_client(facts: Facts) -> str:
 
 
 def _with_log(member: Vitals, etcd: Installation, facts: Facts, host: Host) -> Vitals:
-    """The end of a quiet log covers the hour. What came before a recovery or a repair has been dealt with."""
-    since = max(member.now - HOUR, _last_intervention(host, member.now))
+    """The end of a quiet log covers the hour."""
+    since = max(member.now - HOUR, member.repaired)
     ages = (process.started_seconds_ago for process in facts.processes if process.pid == 1)
     booted = next((member.now - age for age in ages if age is not None), 0)
     changed = max(change_times(etcd).values(), default=0)

@@ -58,6 +58,8 @@ class Vitals:
     periods: tuple[Period, ...] = ()
     """The time up to `reading`, oldest first."""
     observation: Observation = Observation()
+    repaired: float = 0.0
+    """When the last recovery or repair of its host has ended. What the log and the metrics show before that has been dealt with."""
     log: RecentLog | None = None
     log_command: str = ""
     pressure: str = ""
@@ -68,7 +70,8 @@ class Vitals:
     @property
     def last_hour(self) -> list[Period]:
         """The periods whose events are known to be recent. The counters of a long life may be from last month."""
-        return [period for period in self.periods if self.now - HOUR <= period.start <= period.end]
+        recent = (period for period in self.periods if self.now - HOUR <= period.start <= period.end)
+        return [period for period in recent if period.end > self.repaired]
 
     @property
     def reads_slowly(self) -> bool:

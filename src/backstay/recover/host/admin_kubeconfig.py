@@ -25,10 +25,16 @@ _REFUSALS = (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationErr
 
 
 class KubectlResult(NamedTuple):
-    """`problem` is empty if the address works. It `is_refused` if nothing listens there, or if TLS fails."""
+    """`why` is empty if the `address` works. It `is_refused` if nothing listens there, or if TLS fails."""
 
-    problem: str = ""
+    address: str
+    why: str = ""
     is_refused: bool = False
+
+    @property
+    def problem(self) -> str:
+        """The failure as a sentence; empty if there is none."""
+        return f"{self.address}, the address in {ADMIN_CONF}, does not work: {self.why}" if self.why else ""
 
 
 def try_kubectl(
@@ -49,13 +55,13 @@ def try_kubectl(
         for _ in poll(clock, timeout=patience, interval=1.0):
             try:
                 if is_working(status := server.call("GET", "/readyz").status):
-                    return KubectlResult()
+                    return KubectlResult(access.server)
                 why = f"/readyz answers with HTTP status {status}"
                 is_refused = False
             except BackstayError as problem:
                 why = problem.why or problem.what
                 is_refused = problem.__cause__ is None or isinstance(problem.__cause__, _REFUSALS)
-    return KubectlResult(f"{access.server}, the address in {ADMIN_CONF}, does not work: {why}", is_refused)
+    return KubectlResult(access.server, why, is_refused)
 
 
 def why_kubectl_fails(host: Host, clock: Clock, patience: float = 0.0) -> str:
