@@ -233,6 +233,11 @@ def _join_without_etcd(victim: Victim) -> None:
     victim.cluster.api_hosts.append(victim.host)
 
 
+def _finish_join(victim: Victim) -> None:
+    victim.cluster.add_member(victim.host)
+    victim.host.install_etcd(victim.cluster.initial_cluster(victim.cluster.hosts), joins=True)
+
+
 def _exceed_quota(victim: Victim) -> None:
     def has_alarm() -> bool:
         with victim.cluster.client(victim.host) as client:
@@ -312,6 +317,7 @@ FAULTS = {
         parts="all",
         while_healthy=_remove_member,
         while_stopped=_join_without_etcd,
+        by_hand=_finish_join,
         installations=("kubeadm",),
         sizes=(3,),
         hosts=_NOT_FIRST,
