@@ -20,7 +20,19 @@ from backstay.doctor.link_states import LinkState, link_states
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision
 from backstay.doctor.rules import CONSEQUENCES, RULES, ProvenFault, find_faults
-from backstay.doctor.subjects import backups, disk, installation, members, network, quorum, quota, releases, stalls, tls
+from backstay.doctor.subjects import (
+    api_server,
+    backups,
+    disk,
+    installation,
+    members,
+    network,
+    quorum,
+    quota,
+    releases,
+    stalls,
+    tls,
+)
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known, selecting
@@ -144,11 +156,19 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
 
 
 def _obstacles_to_resume(faults: Sequence[ProvenFault], facts: Facts) -> list[ProvenFault]:
-    """The faults outside the data that keep the etcd of an unfinished recovery from starting. `--resume` would only fail."""
+    """The faults outside the data that keep the programs of an unfinished recovery from starting. `--resume` would only fail."""
     if facts.open_recovery != "--resume" or facts.open_repair:
         return []
     blocking = (*_BLOCK_A_RECOVERY, *(_BLOCK_A_START if facts.revision else ()))
-    return [fault for fault in faults if fault.rule.cause in blocking]
+    obstacles = [fault for fault in faults if fault.rule.cause in blocking]
+    if api_server.is_started_in_vain(facts):  # one that the recovery has not started yet is no obstacle
+        obstacles += filter(_blocks_api_server, faults)
+    return obstacles
+
+
+def _blocks_api_server(fault: ProvenFault) -> bool:
+    is_proven = fault.role in (Role.CAUSE, Role.SYMPTOM)
+    return is_proven and (fault.link is Link.API_SERVER or fault.rule in (tls.expired, tls.wrong))
 
 
 def _by_chain(

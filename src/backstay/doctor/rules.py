@@ -107,12 +107,12 @@ _OF_PROCESS = (
     disk.write_forbidden,
     settings.unreadable,
     settings.refused,
+    data.elsewhere,  # etcd is refused a directory that it should not use
     disk.closed_to_etcd,
     disk.mode_refused,
     process.program_unusable,
     process.container_unusable,
     # Its directories, its certificates, its ports and the lock of its database
-    data.elsewhere,
     data.data_unmounted,
     data.log_elsewhere,
     tls.expired,

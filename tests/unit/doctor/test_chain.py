@@ -18,7 +18,7 @@ from backstay.host.logs import parse_log
 from backstay.recover.host.admin_kubeconfig import KubectlResult
 from tests.support.incidents.doctor_failures import DAMAGED, DEAD
 from tests.support.incidents.doctor_triggers import TRIGGERS
-from tests.support.incidents.doctor_units import said
+from tests.support.incidents.doctor_units import EMPTY, said
 from tests.support.incidents.vital_signs import recorded
 from tests.unit.doctor.healthy import api_server, facts
 
@@ -151,3 +151,26 @@ def test_json_calls_a_link_sound_only_if_it_was_seen_to_work() -> None:
 
     assert states(facts()) == ["unknown", "sound", "sound", "sound", "sound", "sound"]
     assert states(facts(**DEAD, api_server=None)) == ["unknown", "unknown", "unknown", "unknown", "broken", "sound"]
+
+
+def test_a_wrong_directory_is_corrected_and_not_created_for_etcd() -> None:
+    closed = TRIGGERS["closed-to-etcd"]()
+    assert said(closed).cause == "owner-wrong"
+    elsewhere = replace(closed, stored=EMPTY, other_stores=TRIGGERS["data-elsewhere"]().other_stores)
+    assert said(elsewhere).cause == "wrong-directory"
+
+
+@pytest.mark.parametrize(
+    ("starter", "last_words", "cause"),
+    [
+        pytest.param(UnitState.CHANGING, "unknown flag: --x", "api-server-not-ready", id="it ends at each start"),
+        pytest.param(UnitState.INACTIVE, "unknown flag: --x", "recovery-open", id="the recovery has not started it"),
+        pytest.param(UnitState.CHANGING, "context deadline exceeded", "recovery-open", id="it has waited for etcd"),
+    ],
+)
+def test_a_recovery_is_not_resumed_while_the_api_server_fails_by_itself(
+    starter: UnitState, last_words: str, cause: str
+) -> None:
+    log = parse_log("log", [f"Error: {last_words}"])
+    server = replace(api_server(ready=None), is_running=False, starter=starter, log=log)
+    assert said(facts(api_server=server, open_recovery="--resume")).cause == cause

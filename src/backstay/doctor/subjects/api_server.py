@@ -86,6 +86,12 @@ def describe(server: ApiServerFacts) -> str:
     return f"/readyz answers with HTTP status {server.ready}{failed}"
 
 
+def is_started_in_vain(facts: Facts) -> bool:
+    """Whether etcd serves, and its unit or the kubelet starts the API server, which does not work."""
+    server = facts.api_server
+    return facts.serves and server is not None and not is_working(server.ready) and not _is_stopped(facts)
+
+
 @check("api-server-address", "where the API server looks for etcd")
 def address(facts: Facts) -> Iterator[Finding]:
     """Check only addresses of this host, because the ports of other hosts are unknown. A server that is ready has found etcd."""
