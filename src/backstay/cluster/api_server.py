@@ -56,7 +56,12 @@ def serves_kubernetes(etcd: Installation, found: EtcdHost, files: HostFiles) -> 
     may_forward = (
         any((url.partition(":")[0], port_of(url)) in own for url in urls) and trusts(api_server, etcd) is not False
     )
-    return may_forward or any(is_loopback(host_of(url)) for url in urls)
+    return may_forward or any(is_at_host_of(url, etcd) for url in urls)
+
+
+def is_at_host_of(url: str, etcd: Installation) -> bool:
+    """Whether `url` names the host of `etcd`, with any port."""
+    return is_loopback(host_of(url)) or host_of(url) in map(host_of, etcd.client_urls)
 
 
 def _leads_to(url: str, etcd: Installation) -> bool:

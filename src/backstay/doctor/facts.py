@@ -29,6 +29,7 @@ from backstay.formats.membership import Member as StoredMember
 from backstay.formats.wal import Metadata
 from backstay.history.last_backups import LastBackup
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
+from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
 from backstay.host.discovery.identity import is_from_other_etcd
 from backstay.host.images import ImageState
@@ -318,6 +319,7 @@ class Facts:
     program_problem: str = ""
     masked_unit: Path | None = None
     moved_manifest: Path | None = None
+    moved_api_manifest: Path | None = None
     open_recovery: str = ""
     """The option of `recover` that finishes an unfinished recovery."""
     open_repair: str = ""
@@ -465,6 +467,13 @@ class Facts:
             return False
         # A host that stands by has no manifest.
         return can_replace_data(etcd) or etcd.kind is InstallationKind.KUBEADM_FILES
+
+    @property
+    def lacks_api_server(self) -> bool:
+        """Whether etcd is a static pod as with kubeadm, and no API server runs or is installed beside it."""
+        if self.kind is not InstallationKind.STATIC_POD or self.discovery is None or self.api_server is not None:
+            return False
+        return not self.discovery.pods_running(API_SERVER) and not self.processes_of(API_SERVER)
 
     @property
     def is_pod(self) -> bool:

@@ -32,6 +32,7 @@ from backstay.errors.findings import Finding
 
 _OF_KUBECTL = (api_server.not_reached,)
 _OF_API_SERVER = (
+    api_server.manifest_missing,
     api_server.stopped,
     api_server.wrong_address,
     api_server.wrong_authority,

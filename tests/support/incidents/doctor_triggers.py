@@ -313,6 +313,9 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "mount-silent": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),)),
     "checks-unfinished": lambda: facts(blocked=Unknown("the processes", "no answer in time")),
     "mount-blocks": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),), blocked=Unknown("files", "late")),
+    "api-server-manifest-missing": lambda: facts(
+        api_server=None, processes=(healthy.ETCD,), moved_api_manifest=Path("/nonexistent/kube-apiserver.yaml")
+    ),
     "api-server-etcd-authority": lambda: facts(
         installation=replace(INSTALLATION, paths={"cert-file": Path("/s.crt")}),
         api_server=replace(api_server(ready=500, etcd_cafile=Path("/ca.crt")), trusts_etcd=False),

@@ -23,7 +23,7 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.formats.go_yaml import load_yaml
 from backstay.host import Host, UnitState
 from backstay.host.accounts import ids_of
-from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_ORDER
+from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, KUBELET, STOP_ORDER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, systemd, systemd_unit
 from backstay.host.discovery.pod_manifest import mapping_of, read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
@@ -127,7 +127,10 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         open_recovery=recovery,
         open_repair=repair_journal.open_title(host, clock, facts.selected_dir),
         masked_unit=masked_unit(host),
-        moved_manifest=_moved_manifest(host, facts.discovery) if facts.discovery and not facts.serves else None,
+        moved_manifest=_moved_manifest(host, facts.discovery, ETCD) if facts.discovery and not facts.serves else None,
+        moved_api_manifest=_moved_manifest(host, facts.discovery, API_SERVER)
+        if facts.discovery and facts.lacks_api_server
+        else None,
         certificates=certificates_of(facts),
         expired_kubelet_certificate=expired_certificate(HostFiles(host.root), facts.now) if has_static_pods else None,
     )
@@ -280,17 +283,17 @@ def _last_change(etcd: Installation, data_dir: Path) -> datetime | None:
     return datetime.fromtimestamp(max(times), UTC) if times else None
 
 
-def _moved_manifest(host: Host, found: EtcdHost) -> Path | None:
-    """A manifest of etcd that somebody has moved away. A file of another user does not count: the kubelet would run it as root."""
+def _moved_manifest(host: Host, found: EtcdHost, program: str) -> Path | None:
+    """A manifest that somebody has moved away. A file of another user does not count: the kubelet would run it as root."""
     for directory in dict.fromkeys([found.manifests.parent, *map(host.path, _USUAL_PLACES_OF_MANIFESTS)]):
         if is_below(directory, host.silent_mounts()):
             continue
         with contextlib.suppress(OSError):
-            paths = [folder / "etcd.yaml" for folder in (directory, *sorted(directory.iterdir()))]
+            paths = [folder / f"{program}.yaml" for folder in (directory, *sorted(directory.iterdir()))]
             for path in (path for path in paths if not is_below(path, host.silent_mounts())):
                 with contextlib.suppress(OSError, ValueError):
                     is_candidate = path.parent != found.manifests and path.lstat().st_uid in (0, os.geteuid())
-                    if is_candidate and "etcd" in read_pod(HostFiles(Path("/")).read(str(path.absolute()))).programs:
+                    if is_candidate and program in read_pod(HostFiles(Path("/")).read(str(path.absolute()))).programs:
                         return path
     return None
 

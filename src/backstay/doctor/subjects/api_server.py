@@ -8,6 +8,7 @@ from dataclasses import replace
 from http import HTTPStatus
 from pathlib import Path
 
+from backstay.cluster.api_server import is_at_host_of
 from backstay.doctor import service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import ApiServerFacts, Facts
@@ -20,12 +21,11 @@ from backstay.errors.suggest import READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
 from backstay.host.api_server_readiness import is_working
-from backstay.host.control_plane import API_SERVER, KUBELET
+from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET
 from backstay.host.discovery import HostFiles, Installation, static_pod, systemd
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import host_of, port_of
 from backstay.host.service_commands import control, show_log
-from backstay.https.loopback import is_loopback
 from backstay.recover.host.admin_kubeconfig import ADMIN_CONF
 
 API_SERVER_NOT_READY = declare(
@@ -49,6 +49,14 @@ WRONG_AUTHORITY = declare(
     "The API server refuses etcd's certificate, because the CA in its flag --etcd-cafile has not signed this certificate.",
     "write the path of etcd's CA into --etcd-cafile in the API server's manifest or unit",
 )
+MANIFEST_MISSING = declare(
+    "api-server-manifest-missing",
+    Severity.ERROR,
+    "The kubelet does not start the API server, because its manifest is missing from the kubelet's manifest directory, or is "
+    "not valid. Often somebody has moved the manifest away for a restore, and has not moved it back.",
+    "move the manifest back, or correct it. If it is gone, write a new one with `sudo kubeadm init phase control-plane "
+    "apiserver`. If you created the cluster with a configuration file, add --config FILE",
+)
 _ETCD_CHECK = "etcd"
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\\s*", re.DOTALL)
 _LATE = re.compile("context deadline exceeded|timed out")
@@ -62,14 +70,27 @@ _REPAIR_THE_WAY = (
 def readiness(facts: Facts) -> Iterator[Finding]:
     """Check whether the API server runs and answers."""
     if (server := facts.api_server) is None:
-        return
-    if isinstance(server.settings, Unknown):
+        yield from _missing_manifest(facts)
+    elif isinstance(server.settings, Unknown):
         remedy = advice("correct this manifest of the API server; if only root can read it, run `sudo backstay doctor`")
         yield CHECK_NOT_RUN.at("API server", server.settings.why, remedy=remedy)
     elif not is_working(server.ready) or not server.is_running:
         yield API_SERVER_NOT_READY.at("API server", describe(server))
     elif server.why_kubectl_fails:
         yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=_REPAIR_THE_WAY)
+
+
+def _missing_manifest(facts: Facts) -> Iterator[Finding]:
+    """A host may run only etcd. So there must be a sign of a control plane: the moved manifest, or those of the controllers."""
+    if facts.discovery is None or not facts.lacks_api_server:
+        return
+    if facts.moved_api_manifest is not None:
+        evidence = f"a manifest of the API server is at {facts.moved_api_manifest}"
+    elif any(map(facts.discovery.pods_running, CONTROLLERS)):
+        evidence = "the controllers have manifests, but the API server has none that is valid"
+    else:
+        return
+    yield MANIFEST_MISSING.at(str(facts.discovery.manifests / f"{API_SERVER}.yaml"), evidence)
 
 
 def describe(server: ApiServerFacts) -> str:
@@ -100,7 +121,7 @@ def address(facts: Facts) -> Iterator[Finding]:
         return
     if isinstance(server.settings, Unknown):
         return
-    here = [url for url in server.settings.client_urls if _is_here(url, etcd)]
+    here = [url for url in server.settings.client_urls if is_at_host_of(url, etcd)]
     for url in (url for url in here if _corrected(url, etcd) != url):
         yield WRONG_ADDRESS.at(
             str(server.manifest), f"--etcd-servers has {url}, but etcd serves at {_corrected(url, etcd)}"
@@ -111,16 +132,23 @@ def address(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def _is_here(url: str, etcd: Installation) -> bool:
-    return is_loopback(host_of(url)) or host_of(url) in map(host_of, etcd.client_urls)
-
-
 def _corrected(url: str, etcd: Installation) -> str:
     """`url` if etcd serves clients with its scheme and port, or if it is on another host; else etcd's address."""
     serves = {(own.partition(":")[0], port_of(own)) for own in etcd.client_urls}
-    if not _is_here(url, etcd) or not port_of(url) or (url.partition(":")[0], port_of(url)) in serves:
+    if not is_at_host_of(url, etcd) or not port_of(url) or (url.partition(":")[0], port_of(url)) in serves:
         return url
     return next((own for own in etcd.client_urls if host_of(own) == host_of(url)), etcd.endpoint)
+
+
+@rule(Link.API_SERVER, "api-server-not-ready", MANIFEST_MISSING)
+def manifest_missing(facts: Facts, proof: Finding) -> Advice:
+    """Put a copy of the moved manifest back. It never replaces a file, which somebody may have edited since."""
+    target = Path(proof.subject)
+    if facts.moved_api_manifest is None or target.exists():
+        return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", target.parent))
+    moved = facts.moved_api_manifest
+    copy = WriteFile.of(f"write a copy of {moved}", target, moved.read_text(encoding="utf-8"), 0o600)
+    return Repair("put the API server's manifest back", (copy, RestartPod(API_SERVER, target, is_changed=True)))
 
 
 def _is_stopped(facts: Facts) -> bool:
