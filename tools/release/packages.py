@@ -10,7 +10,7 @@
 SELinux gives the files below /usr/libexec the type `bin_t`. A service whose program is below /usr/lib stays in `init_t`, which may
 not connect to etcd.
 
-dpkg-deb and rpmbuild pack them. Their time is SOURCE_DATE_EPOCH.
+dpkg-deb and rpmbuild pack them, with `scripts.py`. Their time is SOURCE_DATE_EPOCH.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from pathlib import Path
 
 from tools.image.root import ARCHITECTURES, ROOT, run
 from tools.manpages import write_pages
+from tools.release.scripts import DEB_SCRIPTS, RPM_SCRIPTS
 from tools.release.units import template_units
 
 SUMMARY = "Verified backups of etcd, and restores that are proven"
@@ -39,9 +40,6 @@ _COMPLETIONS = {
 _OWN = ("etc/backstay", "usr/lib/backstay", "usr/libexec/backstay", "usr/share/doc/backstay")
 """The directories that belong to the package alone."""
 _PLUGIN = '#!/bin/sh\n# kubectl starts this for `kubectl backstay`.\nexec /usr/bin/backstay kube "$@"\n'
-_HAS_SYSTEMD = "[ ! -d /run/systemd/system ]"
-_RELOAD = f"{_HAS_SYSTEMD} || systemctl daemon-reload"
-_STOP = f"{_HAS_SYSTEMD} || systemctl stop 'backstay@*.timer'"
 _CONTROL = """\
 Package: backstay
 Version: {version}
@@ -53,11 +51,6 @@ Priority: optional
 Description: {summary}
 {description}
 """
-_DEB_SCRIPTS = {
-    "postinst": f"#!/bin/sh\nset -e\n{_RELOAD}\n",
-    "prerm": f'#!/bin/sh\nset -e\nif [ "$1" = remove ]; then {_STOP}; fi\n',
-    "postrm": f"#!/bin/sh\nset -e\n{_RELOAD}\n",
-}
 _SPEC = f"""\
 Name: backstay
 Version: {{version}}
@@ -70,12 +63,7 @@ Requires: /bin/sh
 {{description}}
 %install
 cp -a {{tree}}/. %{{{{buildroot}}}}/
-%post
-{_RELOAD}
-%preun
-if [ "$1" = 0 ]; then {_STOP}; fi
-%postun
-{_RELOAD}
+{{scripts}}
 %files
 %defattr(-,root,root)
 {{files}}
@@ -128,7 +116,7 @@ def write_deb(target: Path, tree: Path, machine: str, version: str) -> Path:
         version=version, architecture=architecture, size=size, summary=SUMMARY, description=description
     )
     _write(tree / "DEBIAN/control", control.encode())
-    for name, text in _DEB_SCRIPTS.items():
+    for name, text in DEB_SCRIPTS.items():
         _write(tree / "DEBIAN" / name, text.encode()).chmod(0o755)
     path = target / f"backstay_{version}_{architecture}.deb"
     run(["dpkg-deb", "--build", "--root-owner-group", "-Zgzip", "-z6", str(tree), str(path)])
@@ -142,10 +130,10 @@ def write_rpm(target: Path, tree: Path, machine: str, version: str, *, rpmbuild:
     single = [path for path in tree.rglob("*") if not path.is_dir() and not set(own) & set(path.parents)]
     files = [f"/{path.relative_to(tree)}" for path in sorted([*own, *single])]
     scratch = tree.with_name(f"{tree.name}-rpm")
-    spec = _write(
-        scratch / "backstay.spec",
-        _SPEC.format(version=version, description="\n".join(_DESCRIPTION), tree=tree, files="\n".join(files)).encode(),
+    text = _SPEC.format(
+        version=version, description="\n".join(_DESCRIPTION), tree=tree, scripts=RPM_SCRIPTS, files="\n".join(files)
     )
+    spec = _write(scratch / "backstay.spec", text.encode())
     name = f"backstay-{version}-1.{machine}.rpm"
     macros = _MACROS | {"_topdir": str(scratch), "_rpmdir": str(target), "_rpmfilename": name}
     defined = [word for macro, value in macros.items() for word in ("--define", f"{macro} {value}")]
