@@ -24,12 +24,13 @@ _LOWER_CASE = ("etcd", "kubeadm", "k3s", "doctor", "backstay", "systemd", "docke
 
 
 def failure_pages() -> dict[Path, str]:
-    """The page of every cause. Raises `OSError` if a cause has no page, and `ValueError` if a page has no markers."""
+    """The page of every cause. Raises `ValueError` if a cause has no page, or if a page has no markers."""
     pages = {}
     for cause in dict.fromkeys(rule.cause for rule in RULES):
         path, findings = DIRECTORY / f"{cause}.md", "\n".join((BEGIN, *_findings(cause), END))
-        if (block := _BLOCK.search(text := path.read_text(encoding="utf-8"))) is None:
-            raise ValueError(f"{path} needs the lines {BEGIN} and {END}")
+        text = path.read_text(encoding="utf-8") if path.exists() else ""
+        if (block := _BLOCK.search(text)) is None:
+            raise ValueError(f"the cause `{cause}` needs the page {path}, with the lines {BEGIN} and {END}")
         pages[path] = text[: block.start()] + findings + text[block.end() :]
     return pages
 

@@ -40,7 +40,11 @@ Common = Mapping[str, Mapping[str, Record]]
 def main(arguments: list[str]) -> int:
     """Write the pages, or with `--check` compare them; returns the exit status."""
     files = {DIRECTORY / name: text for name, text in pages().items()}
-    files |= failure_pages()
+    try:
+        files |= failure_pages()
+    except ValueError as problem:
+        sys.stderr.write(f"{problem}\n")
+        return 1
     stale = [path for path, text in files.items() if not _is_current(path, text)]
     if "--check" in arguments:
         for path in stale:
