@@ -93,7 +93,7 @@ def test_records_that_memory_does_not_hold_need_room_too(
 ) -> None:
     size = repo.reader(repo.catalogue().points[-1]).facts.file.size
     monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda _: size + 10)
-    monkeypatch.setattr("backstay.durable.nameless_file.available_memory", lambda: 0)
+    monkeypatch.setattr("backstay.durable.room.available_memory", lambda: 0)
     restored(repo, tmp_path / "small.db", LocalDisk())
     monkeypatch.setattr(native_records, "_PART_BYTES", 20)
     with pytest.raises(BackstayError) as raised:

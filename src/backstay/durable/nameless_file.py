@@ -17,20 +17,13 @@ from backstay.durable.disk import LocalDisk
 from backstay.durable.free_space import require_room
 from backstay.durable.os_errors import translated
 from backstay.durable.pacing import STEP_BYTES, freed_in_steps, is_paced
-from backstay.durable.room import ALWAYS_IN_MEMORY_BYTES, MOVE_SCRATCH, grant_room
+from backstay.durable.room import ALWAYS_IN_MEMORY_BYTES, MOVE_SCRATCH, grant_room, spare_memory
 from backstay.durable.unsupported_operations import UNSUPPORTED, warn
 from backstay.runtime.closeable import Closing
-from backstay.runtime.memory import available_memory, create_in_memory
+from backstay.runtime.memory import create_in_memory
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
-
-_UNTOUCHED_MEMORY_BYTES = 512 << 20
-
-
-def spare_memory(held_bytes: int = 0) -> int:
-    """How large a file in memory may become, of which `held_bytes` are there already. A run has up to three such files."""
-    return max(0, available_memory() + held_bytes - _UNTOUCHED_MEMORY_BYTES) // 4
 
 
 class NamelessFile(io.FileIO):

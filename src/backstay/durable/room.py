@@ -13,6 +13,7 @@ from pathlib import Path
 
 from backstay.durable.etcd_disks import is_etcd_disk
 from backstay.durable.eviction import eviction_limit
+from backstay.durable.mounts import mount_of
 from backstay.durable.os_errors import RoomRefusedError
 from backstay.runtime import machine
 from backstay.runtime.memory import available_memory, is_in_memory
@@ -35,6 +36,8 @@ RESERVE_BYTES = 256 << 20
 """etcd allocates 64 MB for each file of its log, and ends at the first write that finds the disk full."""
 _RESERVE_INODES = 64
 _MEMORY_RESERVE_BYTES = 128 << 20
+_UNTOUCHED_MEMORY_BYTES = 512 << 20
+_IN_MEMORY = ("tmpfs", "ramfs")
 _repairs: list[None] = []
 
 
@@ -53,6 +56,11 @@ def etcd_reserve(total_bytes: int) -> int:
     return min(RESERVE_BYTES, total_bytes // 5)
 
 
+def spare_memory(held_bytes: int = 0) -> int:
+    """How large a file in memory may become, of which `held_bytes` are there already. A run has up to three such files."""
+    return max(0, available_memory() + held_bytes - _UNTOUCHED_MEMORY_BYTES) // 4
+
+
 def grant_room(target: Path | int, size: int, *, can_wait: bool = False) -> None:
     """Raise `RoomRefusedError` unless `size` more bytes may be written to the directory or file descriptor `target`.
 
@@ -66,9 +74,8 @@ def grant_room(target: Path | int, size: int, *, can_wait: bool = False) -> None
         return  # writing will report the problem
     total = disk.f_blocks * disk.f_frsize
     free = disk.f_bavail * disk.f_frsize
+    _grant_memory(target, size, can_wait=can_wait)
     if not total:
-        if _is_large_file_in_memory(target) and available_memory() - size < _MEMORY_RESERVE_BYTES:
-            raise RoomRefusedError(errno.ENOSPC, "the temporary file is in memory, and memory has become scarce")
         return
     figures = f"{size_text(size)} are needed, {size_text(free)} are free"
     if free - size < etcd_reserve(total) and is_etcd_disk(target):
@@ -81,5 +88,22 @@ def grant_room(target: Path | int, size: int, *, can_wait: bool = False) -> None
             raise RoomRefusedError(errno.ENOSPC, f"{figures}, and the kubelet evicts pods below {size_text(limit)}")
 
 
-def _is_large_file_in_memory(target: Path | int) -> bool:
-    return isinstance(target, int) and is_in_memory(target) and os.fstat(target).st_size > ALWAYS_IN_MEMORY_BYTES
+def _grant_memory(target: Path | int, size: int, *, can_wait: bool) -> None:
+    """The kernel cannot drop the pages of a file in memory. A tmpfs has such files too, however much room it reports."""
+    if (os.fstat(target).st_size if isinstance(target, int) else size) <= ALWAYS_IN_MEMORY_BYTES:
+        return
+    if isinstance(target, int) and is_in_memory(target):
+        if available_memory() - size < _MEMORY_RESERVE_BYTES:
+            raise RoomRefusedError(errno.ENOSPC, "the temporary file is in memory, and memory has become scarce")
+        return
+    mount = mount_of(target)
+    if mount is None or mount.file_system not in _IN_MEMORY:
+        return
+    available = available_memory()
+    granted = spare_memory() if can_wait else available - _MEMORY_RESERVE_BYTES
+    if available and size > granted:  # 0 means unknown
+        raise RoomRefusedError(
+            errno.ENOSPC,
+            f"it is a {mount.file_system}, which takes memory; {size_text(size)} are needed, and only "
+            f"{size_text(max(0, granted))} of the available {size_text(available)} can be spared",
+        )

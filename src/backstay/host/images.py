@@ -20,9 +20,12 @@ from backstay.errors.suggest import ROUTINE, Command, suggest
 from backstay.formats.go_yaml import load_yaml
 from backstay.host import cri
 from backstay.host.discovery import HostFiles
+from backstay.host.discovery.etcd_flags import of_words
+from backstay.host.discovery.kubelet import flags_in_unit
 from backstay.host.discovery.pod_manifest import list_of, mapping_of
 from backstay.host.image_names import full_name, repository_of
 from backstay.host.interface import DiskSpace, Host
+from backstay.runtime.kubelet_settings import KubeletSettings, read_kubelet_settings
 
 ANSWER_SECONDS = 5.0
 EVERY_POD = "every pod"
@@ -34,8 +37,6 @@ _SOCKETS = (
     "/run/k3s/containerd/containerd.sock",
     "/run/k0s/containerd.sock",
 )
-_KUBELET_CONFIGURATION = "/var/lib/kubelet/config.yaml"
-_OF_THIS_NODE = "/var/lib/kubelet/instance-config.yaml"
 _COLLECTS_AT_PERCENT = 85
 """The kubelet's default for imageGCHighThresholdPercent."""
 _RUNTIME_SETTINGS = {"containerd": "/etc/containerd/config.toml", "cri-o": "/etc/crio/crio.conf"}
@@ -102,7 +103,7 @@ def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_
     """Ask the runtime for the images of the pods in `manifests`, and for the pause image. This takes at most about `seconds`."""
     files = HostFiles(host.root)
     settings = _kubelet_settings(host, files)
-    named = str(settings.get("containerRuntimeEndpoint") or "").removeprefix("unix://")
+    named = settings.get("containerRuntimeEndpoint", "container-runtime-endpoint").removeprefix("unix://")
     sockets = [named] if named else [path for path in _SOCKETS if files.is_present(path)]
     needed = _needed(manifests)
     if len(sockets) != 1:
@@ -120,8 +121,8 @@ def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_
     except cri.NoAnswer as problem:
         return state if state.answers else replace(state, why=str(problem))
     disk = host.disk(host.path(directory)) if directory else None
-    limit = settings.get("imageGCHighThresholdPercent")
-    percent = limit if isinstance(limit, int) and limit else _COLLECTS_AT_PERCENT
+    limit = settings.get("imageGCHighThresholdPercent", "image-gc-high-threshold")
+    percent = int(limit) if limit.isdecimal() else _COLLECTS_AT_PERCENT
     is_full = disk is not None and 100 * disk.available < (100 - percent) * disk.total
     return replace(state, disk=disk, is_collecting=is_full)
 
@@ -154,17 +155,12 @@ def runtime_settings(files: HostFiles, runtime: str) -> list[str]:
     return texts
 
 
-def _kubelet_settings(host: Host, files: HostFiles) -> Mapping[str, object]:
-    """The kubelet's configuration, with the endpoint of its command line if it runs."""
+def _kubelet_settings(host: Host, files: HostFiles) -> KubeletSettings:
+    """The settings with which the kubelet runs, or else would start."""
     kubelets = (found for found in host.processes() if os.path.basename(found.arguments[0]) == "kubelet")
     kubelet = next((found for found in kubelets if found.uid in (0, os.geteuid()) and not found.is_workload), None)
-    settings: dict[str, object] = {}
-    for path in ((kubelet.flag("config") if kubelet else None) or _KUBELET_CONFIGURATION, _OF_THIS_NODE):
-        with contextlib.suppress(OSError, ValueError):
-            settings |= {name: value for name, value in mapping_of(load_yaml(files.read(path))).items() if value}
-    if kubelet is not None and (endpoint := kubelet.flag("container-runtime-endpoint")):
-        settings["containerRuntimeEndpoint"] = endpoint
-    return settings
+    flags = flags_in_unit(files) if kubelet is None else of_words(kubelet.arguments[1:])
+    return read_kubelet_settings(host.root, flags)
 
 
 def _needed(manifests: Iterable[Path]) -> tuple[NeededImage, ...]:

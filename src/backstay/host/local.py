@@ -13,6 +13,8 @@ from backstay import errors
 from backstay.durable.eviction import eviction_limit
 from backstay.host import procfs
 from backstay.host.containers import Crictl
+from backstay.host.discovery.host_files import HostFiles
+from backstay.host.discovery.kubelet import flags_in_unit
 from backstay.host.interface import (
     LOG_LINES,
     ClockState,
@@ -141,7 +143,9 @@ class LocalHost:
             inodes_total=found.f_files,
             inodes_available=found.f_favail,
             is_read_only=bool(found.f_flag & os.ST_RDONLY),
-            eviction_limit=eviction_limit(existing, found.f_blocks * found.f_frsize, self.root),
+            eviction_limit=eviction_limit(
+                existing, found.f_blocks * found.f_frsize, self.root, flags_in_unit(HostFiles(self.root))
+            ),
         )
 
     def silent_mounts(self) -> tuple[Mount, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import os
 import stat
@@ -14,11 +15,13 @@ import pytest
 from backstay import errors
 from backstay.blobs.local import LocalStore
 from backstay.blobs.wrappers.cache import CachingStore
-from backstay.durable import LocalDisk, durable_file, nameless_file, pacing, room, write_durable
+from backstay.durable import LocalDisk, durable_file, pacing, room, write_durable
 from backstay.durable.etcd_disks import etcd_devices
-from backstay.durable.eviction import SettingsFile, eviction_limit, limit_in
+from backstay.durable.eviction import eviction_limit
 from backstay.durable.nameless_file import DrillDisk, NamelessFile
 from backstay.durable.os_errors import RoomRefusedError
+from backstay.host.discovery import HostFiles
+from backstay.host.discovery.kubelet import flags_in_unit
 from backstay.host.local import LocalHost
 from backstay.recover.lock import exclusive
 from backstay.runtime.memory import available_memory, is_in_memory
@@ -37,8 +40,7 @@ def disk(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     monkeypatch.setattr(room, "eviction_limit", lambda _, total, *__: total * 15 // 100)
     for module in (room, pacing):
         monkeypatch.setattr(module, "is_etcd_disk", lambda _: figures.has_etcd)
-    for module in (room, nameless_file):
-        monkeypatch.setattr(module, "available_memory", lambda: figures.memory)
+    monkeypatch.setattr(room, "available_memory", lambda: figures.memory)
     return figures
 
 
@@ -169,32 +171,79 @@ def test_etcd_is_found_by_its_log_or_by_its_database() -> None:
     assert etcd_devices(locks, lambda pid: pid == 7) == {os.makedev(259, 10), os.makedev(8, 2)}
 
 
+CONFIGURATION = "var/lib/kubelet/config.yaml"
+DROP_IN = "etc/kubernetes/kubelet.conf.d/10.conf"
+FLAGS = "etc/default/kubelet"
+OF_K3S = "etc/rancher/k3s/config.yaml"
+UNIT = "etc/systemd/system/kubelet.service"
+
+
 @pytest.mark.parametrize(
-    ("settings", "gibibytes"),
+    ("files", "percent"),
     [
-        (["# nodefs.available: 50%"], 15),
-        (['evictionHard:\n  nodefs.available: "5%"\n  imagefs.available: 7Gi'], 7),
-        (['{"evictionHard": {"nodefs.available": "30%"}}'], 30),
+        ({CONFIGURATION: "# nodefs.available: 50%"}, 15),
+        ({CONFIGURATION: 'evictionHard:\n  nodefs.available: "5%"\n  imagefs.available: 7Gi'}, 7),
+        ({CONFIGURATION: '{"evictionHard": {"nodefs.available": "30%"}}'}, 30),
         (
-            [
-                "evictionHard: {nodefs.available: 30%}",
-                'ARGS="--eviction-hard=memory.available<9Gi,nodefs.available<2%"',
-            ],
+            {
+                CONFIGURATION: "evictionHard: {nodefs.available: 30%}",
+                FLAGS: 'ARGS="--v --eviction-hard=memory.available<9Gi,nodefs.available<2%"',
+            },
             2,
         ),
-        (["kubelet-arg:\n- eviction-hard=imagefs.available<3%\n- eviction-minimum-reclaim=imagefs.available=9%"], 3),
-        (["evictionHard: {nodefs.available: 0%, imagefs.available: 100%}"], 0),
-        (["evictionHard: {nodefs.available: 5%}\nevictionMinimumReclaim: {nodefs.available: 10%}"], 5),
-        (["evictionHard: {memory.available: 500Mi}"], 0),
-        (["evictionHard: {memory.available: 500Mi}\nmergeDefaultEvictionSettings: true"], 15),
-        (["evictionHard: {nodefs.available: 9%}", "evictionHard: {memory.available: 500Mi}"], 9),
-        (["evictionSoft: {nodefs.available: 20%}"], 20),
-        (["evictionHard: {"], 15),
+        ({FLAGS: "# ARGS=--eviction-hard=nodefs.available<2%"}, 15),
+        (
+            {
+                OF_K3S: "kubelet-arg:\n- eviction-hard=imagefs.available<3%\n- eviction-minimum-reclaim=imagefs.available=9%"
+            },
+            3,
+        ),
+        ({OF_K3S: "kubelet-arg: --eviction-hard=imagefs.available<3%"}, 3),
+        ({OF_K3S: "kube-scheduler-arg: [config=/other]", CONFIGURATION: "evictionHard: {nodefs.available: 4%}"}, 4),
+        ({CONFIGURATION: "evictionHard: {nodefs.available: 0%, imagefs.available: 100%}"}, 0),
+        ({CONFIGURATION: "evictionHard: {nodefs.available: 5%}\nevictionMinimumReclaim: {nodefs.available: 10%}"}, 5),
+        ({CONFIGURATION: "evictionHard: {memory.available: 500Mi}"}, 0),
+        ({CONFIGURATION: "evictionHard: {memory.available: 500Mi}\nmergeDefaultEvictionSettings: true"}, 15),
+        (
+            {CONFIGURATION: "evictionHard: {nodefs.available: 9%}", DROP_IN: "evictionHard: {memory.available: 500Mi}"},
+            9,
+        ),
+        ({CONFIGURATION: "evictionSoft: {nodefs.available: 20%}"}, 20),
+        ({CONFIGURATION: "evictionHard: {"}, 15),
+        (
+            {
+                UNIT: "[Service]\nExecStart=/usr/bin/kubelet --config /srv/kubelet.yaml",
+                "srv/kubelet.yaml": "evictionHard: {nodefs.available: 6%}",
+                CONFIGURATION: "evictionSoft: {nodefs.available: 20%}",
+            },
+            6,
+        ),
     ],
 )
-def test_the_limit_for_eviction_is_the_configured_one(settings: list[str], gibibytes: int) -> None:
-    files = [SettingsFile(text, is_drop_in=number > 0) for number, text in enumerate(settings)]
-    assert limit_in(files, 100 * GIB, 15) == gibibytes * GIB
+def test_the_limit_for_eviction_is_the_configured_one(files: dict[str, str], percent: int, tmp_path: Path) -> None:
+    for name, text in {CONFIGURATION: "", **files}.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert eviction_limit(tmp_path, 100 * GIB, tmp_path, flags_in_unit(HostFiles(tmp_path))) == percent * GIB
+
+
+@pytest.mark.parametrize(
+    ("memory", "size", "can_wait", "is_granted"),
+    [
+        (300, 100, False, True),
+        (200, 100, False, False),
+        (800, 100, True, False),
+        (1000, 100, True, True),
+        (100, 1, True, True),
+        (0, 100, True, True),
+    ],
+)
+def test_a_tmpfs_has_only_the_room_that_memory_can_spare(
+    disk: SimpleNamespace, memory: int, size: int, can_wait: bool, is_granted: bool
+) -> None:
+    disk.memory = memory * MIB
+    with contextlib.nullcontext() if is_granted else pytest.raises(OSError, match="tmpfs, which takes memory"):
+        room.grant_room(Path("/dev/shm"), size * MIB, can_wait=can_wait)
 
 
 def test_a_python_without_memfd_create_keeps_a_file_in_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -31,8 +31,7 @@ from backstay.blobs.capability_probe import require_writable
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, require_room
-from backstay.durable.nameless_file import spare_memory
-from backstay.durable.room import MOVE_SCRATCH
+from backstay.durable.room import MOVE_SCRATCH, spare_memory
 from backstay.errors import FormatError
 from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.errors.suggest import advice

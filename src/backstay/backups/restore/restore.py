@@ -17,7 +17,8 @@ from backstay import errors
 from backstay.backups.restore.rebuild import Rebuilt, rebuilt_into
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import Disk, DurableFile, durable_file, require_room, temporary_file, translated
-from backstay.durable.nameless_file import DrillDisk, spare_memory
+from backstay.durable.nameless_file import DrillDisk
+from backstay.durable.room import spare_memory
 from backstay.formats.hashkv import CURRENT_RULE
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.native_records import spilled_bytes

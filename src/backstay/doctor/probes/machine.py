@@ -20,12 +20,12 @@ from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.errors.unknown import Maybe, Unknown
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
-from backstay.formats.go_yaml import load_yaml
 from backstay.host import Host, UnitState
 from backstay.host.accounts import ids_of
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, KUBELET, STOP_ORDER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, systemd, systemd_unit
-from backstay.host.discovery.pod_manifest import mapping_of, read_pod
+from backstay.host.discovery.kubelet import flags_in_unit
+from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
 from backstay.host.manual import running_etcds
 from backstay.host.member.find import Members
@@ -38,6 +38,7 @@ from backstay.recover.states import (
     ON_STANDBY,
 )
 from backstay.runtime.clock import Clock
+from backstay.runtime.kubelet_settings import read_kubelet_settings
 
 PROGRAMS = ("crictl", "kubeadm", "ssh")
 """Programs that suggested commands use, and that a host may lack."""
@@ -301,8 +302,11 @@ def _moved_manifest(host: Host, found: EtcdHost, program: str) -> Path | None:
 def _has_other_cgroup_driver(host: Host) -> bool:
     """kubeadm configures the kubelet for systemd's driver, but containerd uses `cgroupfs` by default."""
     files, settings = HostFiles(host.root), "/etc/containerd/config.toml"
+    kubelet = read_kubelet_settings(host.root, flags_in_unit(files))
+    driver = kubelet.get("cgroupDriver", "cgroup-driver")
+    if "/k3s/" in kubelet.get("containerRuntimeEndpoint", "container-runtime-endpoint"):
+        return False  # RKE2 brings its own containerd
     with contextlib.suppress(OSError, ValueError):
-        driver = mapping_of(load_yaml(files.read("/var/lib/kubelet/config.yaml"))).get("cgroupDriver", "systemd")
         containerd = files.read(settings) if files.is_file(settings) else ""
         is_installed = any(map(files.is_file, ("/usr/bin/containerd", "/usr/local/bin/containerd")))
         return is_installed and driver == "systemd" and not _SYSTEMD_CGROUP.search(containerd)

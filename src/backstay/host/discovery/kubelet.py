@@ -9,29 +9,21 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Iterator, Mapping
 
-from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import etcd_flags, systemd_unit
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import StaticPod
 from backstay.host.discovery.pod_manifest import read_pod
+from backstay.runtime.kubelet_settings import read_kubelet_settings
 
 USUAL_DIRECTORY = "/etc/kubernetes/manifests"
 _DIRECTORY_OF_OKD_3 = "/etc/origin/node/pods"
-_CONFIGURATIONS = ("/var/lib/kubelet/config.yaml", "/etc/kubernetes/kubelet.conf")
-"""The kubelet's configuration file on hosts of kubeadm, and on hosts of OpenShift."""
 
 
 def manifests_path(files: HostFiles) -> str:
     """The directory (or the one file) that the kubelet reads manifests from."""
-    settings = _flags_of_kubelet(files)
-    if named := settings.get("pod-manifest-path"):
+    settings = read_kubelet_settings(files.root, flags_in_unit(files))
+    if named := settings.get("staticPodPath", "pod-manifest-path"):
         return posixpath.normpath(named)
-    configurations = [settings["config"]] if "config" in settings else list(_CONFIGURATIONS)
-    if "config-dir" in settings:
-        configurations = [*files.names(settings["config-dir"], "*.conf")[::-1], *configurations]
-    for path in configurations:
-        if named := _static_pod_path(files, path):
-            return posixpath.normpath(named)
     is_okd = files.is_present(_DIRECTORY_OF_OKD_3) and not files.is_present(USUAL_DIRECTORY)
     return _DIRECTORY_OF_OKD_3 if is_okd else USUAL_DIRECTORY
 
@@ -53,19 +45,11 @@ def static_pods(files: HostFiles, paths: list[str]) -> Iterator[StaticPod]:
         yield StaticPod(files.path(path), pod.name, pod.programs)
 
 
-def _flags_of_kubelet(files: HostFiles) -> Mapping[str, str]:
+def flags_in_unit(files: HostFiles) -> Mapping[str, str]:
+    """The flags with which systemd starts the kubelet; none if it has no readable unit."""
     unit = systemd_unit.find_unit(files, "kubelet.service")
     try:
         words = systemd_unit.read_service(files, unit).arguments_of("kubelet") if unit is not None else None
     except (OSError, ValueError):
         return {}
     return etcd_flags.of_words(words or ())
-
-
-def _static_pod_path(files: HostFiles, path: str) -> str:
-    try:
-        configuration = load_yaml(files.read(path))
-    except (OSError, ValueError):
-        return ""
-    found = configuration.get("staticPodPath") if isinstance(configuration, Mapping) else None
-    return found if isinstance(found, str) else ""

@@ -18,7 +18,7 @@ from typing import NamedTuple, TypeVar
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import translated
 from backstay.durable.nameless_file import NamelessFile
-from backstay.durable.room import grant_room
+from backstay.durable.room import grant_room, spare_memory
 from backstay.errors.known_values import with_known_values
 from backstay.formats.bbolt import Buffer, Grown
 from backstay.repository.points.reader import PointReader, VerifyingReader, vanished_records
@@ -319,7 +319,9 @@ class _SpillFile(NamelessFile):
         self._is_needed = size > part_bytes
         if self._is_needed:
             self.expect(size, can_wait=True)
-            self.pace_other_writers()
+        elif part_bytes > spare_memory():
+            self.move_to_disk()  # long keys may need the file all the same, and it cannot move later
+        self.pace_other_writers()
 
     def require_next_part(self) -> None:
         """Raise `OSError` if there is no room for another part."""

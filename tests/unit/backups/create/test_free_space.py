@@ -26,7 +26,7 @@ def free(monkeypatch: pytest.MonkeyPatch) -> dict[Path, int]:
     """What is left where."""
     left: dict[Path, int] = {}
     monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda directory: left[directory])
-    monkeypatch.setattr("backstay.durable.nameless_file.available_memory", lambda: 0)
+    monkeypatch.setattr("backstay.durable.room.available_memory", lambda: 0)
     monkeypatch.setattr("backstay.durable.room.is_etcd_disk", lambda _: False)
     return left
 

@@ -1,0 +1,101 @@
+"""Reads the settings of a host's kubelet: its flags, its configuration file, and the drop-ins of that file.
+
+A flag overrides the configuration, and a later file an earlier one. A file that cannot be read counts as empty.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay.text.encoding import decode_text
+
+_CONFIGURATIONS = (
+    "/var/lib/kubelet/config.yaml",  # kubeadm
+    "/etc/kubernetes/kubelet.conf",  # OpenShift
+    "/etc/kubernetes/kubelet-config.yaml",  # Kubespray
+)
+_OF_THIS_NODE = "/var/lib/kubelet/instance-config.yaml"
+_DROP_INS = ("/etc/kubernetes/kubelet.conf.d/*.conf", "/var/lib/rancher/*/agent/etc/kubelet.conf.d/*.conf")
+_FILES_WITH_FLAGS = (
+    "/var/lib/kubelet/kubeadm-flags.env",
+    "/etc/default/kubelet",
+    "/etc/sysconfig/kubelet",
+    "/var/snap/microk8s/current/args/kubelet",
+)
+_RANCHER_CONFIGURATIONS = ("/etc/rancher/*/config.yaml", "/etc/rancher/*/config.yaml.d/*.yaml")
+_FLAG = re.compile(r"""--([\w-]+)(?:=| +(?!-))["']?([^\s"']*)""")
+_LARGEST_BYTES = 1 << 20
+
+
+class ConfigurationFile(NamedTuple):
+    """A KubeletConfiguration in YAML or JSON. A drop-in adds to a mapping, which another file replaces."""
+
+    text: str
+    is_drop_in: bool = False
+
+    def get(self, field: str) -> object:
+        """The value of `field`; None if the file has none."""
+        return _field_in(self.text, field)
+
+
+class KubeletSettings(NamedTuple):
+    """The `flags` by their names without dashes, and the `files` in the order in which the kubelet reads them."""
+
+    flags: Mapping[str, str]
+    files: Sequence[ConfigurationFile]
+
+    def get(self, field: str, flag: str) -> str:
+        """A setting by its names in a file and on the command line; empty if it has its default."""
+        if self.flags.get(flag):
+            return self.flags[flag]
+        values = (file.get(field) for file in reversed(self.files))
+        return next((str(value) for value in values if value and isinstance(value, str | int)), "")
+
+
+def read_kubelet_settings(root: Path, command_line: Mapping[str, str] | None = None) -> KubeletSettings:
+    """The settings on the host at `root`. Without the flags of its `command_line`, only the usual files count."""
+    flags = {**_flags_in_files(root), **(command_line or {})}
+    configurations = [glob.escape(flags["config"])] if "config" in flags else _CONFIGURATIONS
+    drop_ins = [f"{glob.escape(flags['config-dir'])}/*.conf"] if "config-dir" in flags else _DROP_INS
+    files = [ConfigurationFile(text) for text in _texts(root, configurations)]
+    files += [ConfigurationFile(text, is_drop_in=True) for text in _texts(root, (_OF_THIS_NODE, *drop_ins))]
+    return KubeletSettings(flags, files)
+
+
+def _flags_in_files(root: Path) -> dict[str, str]:
+    flags: dict[str, str] = {}
+    for text in _texts(root, _FILES_WITH_FLAGS):
+        flags.update(_FLAG.findall(re.sub("#.*", "", text)))
+    for text in _texts(root, _RANCHER_CONFIGURATIONS):
+        arguments = _field_in(text, "kubelet-arg") or _field_in(text, "kubelet-arg+") or []
+        for argument in arguments if isinstance(arguments, list) else [arguments]:
+            name, _, value = str(argument).lstrip("-").partition("=")
+            flags[name] = value
+    return flags
+
+
+def _texts(root: Path, patterns: Sequence[str]) -> Iterator[str]:
+    """The files that match. Others have written the paths, so `..` must not lead out of `root`."""
+    for pattern in patterns:
+        relative = os.path.normpath(f"/{pattern}").lstrip("/")
+        for name in sorted(glob.glob(relative, root_dir=root)):
+            with contextlib.suppress(OSError, ValueError), (root / name).open("rb") as file:
+                yield decode_text(file.read(_LARGEST_BYTES))
+
+
+def _field_in(text: str, field: str) -> object:
+    if field not in text:
+        return None
+    import yaml  # slow to import
+
+    with contextlib.suppress(yaml.YAMLError, ValueError, RecursionError):
+        document = next(yaml.safe_load_all(text.expandtabs()), None)
+        if isinstance(document, dict):
+            return document.get(field)
+    return None
