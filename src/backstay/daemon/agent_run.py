@@ -215,7 +215,11 @@ class AgentRun(BaseRun):
             alerts=Alerts(self._configuration, self._cluster.name, self._access, self._reporter),
             clock=self._clock,
         )
-        watch.keep(at_once=self._options.is_manual, is_outage_told=bool(self._memory.source_problem))
+        watch.keep(
+            at_once=self._options.is_manual,
+            is_outage_told=bool(self._memory.source_problem),
+            last_backup=self._memory.newest_backup,
+        )
         self.watch_seconds = self._clock.monotonic() - begun
 
     def publish_metrics(self) -> None:

@@ -10,7 +10,7 @@ import json
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
@@ -30,8 +30,10 @@ _log = logging.getLogger(__name__)
 
 INTERVAL = timedelta(minutes=4, seconds=30)
 """A little less than five minutes, so that a timer with that period never comes too early."""
-INTERVAL_IN_TROUBLE = timedelta(seconds=45)
+SHORT_INTERVAL = timedelta(seconds=45)
 DEADLINE_SECONDS = 30.0
+HASHES_SHOW = (timedelta(minutes=10), timedelta(minutes=20))
+"""After a backup, Kubernetes takes up to 10 minutes to compact its newest write, and 5 more until the hashes can be compared."""
 
 _UNSAVED_SECONDS = 3600
 
@@ -47,11 +49,14 @@ class EtcdWatch:
     alerts: Alerts
     clock: Clock
 
-    def keep(self, *, at_once: bool, is_outage_told: bool) -> None:
+    def keep(self, *, at_once: bool, is_outage_told: bool, last_backup: datetime | None) -> None:
         """Look if it is time. `is_outage_told`: a failed backup has already said that etcd cannot be read."""
         last = read_etcd_health(self.state, self.cluster.name)
         told = last.problems if last is not None else ()
-        interval = INTERVAL_IN_TROUBLE if last is not None and (told or last.has_outage) else INTERVAL
+        is_in_trouble = last is not None and (bool(told) or last.has_outage)
+        has_compared_members = StateDirectory(self.state).hashes.exists()
+        backup_age = self.clock.now() - last_backup if last_backup is not None and has_compared_members else None
+        interval = interval_of_looks(is_in_trouble=is_in_trouble, backup_age=backup_age)
         if not self.cluster.watch:
             self.alerts.tell(ETCD, Trouble() if told else None)
         elif at_once or last is None or not timedelta() <= self.clock.now() - last.checked < interval:
@@ -98,6 +103,16 @@ class EtcdWatch:
                 return False
             mark.touch()
         return True
+
+
+def interval_of_looks(*, is_in_trouble: bool, backup_age: timedelta | None) -> timedelta:
+    """The time between two looks. `backup_age` is that of the last backup, if the cluster has members to compare.
+
+    With the usual interval, a timer of two minutes looks every six, and may miss the compaction that covers this backup.
+    """
+    earliest, latest = HASHES_SHOW
+    awaits_hashes = backup_age is not None and earliest <= backup_age < latest
+    return SHORT_INTERVAL if is_in_trouble or awaits_hashes else INTERVAL
 
 
 def _after_failed_look(error: errors.BackstayError, last: EtcdHealth | None) -> Trouble:

@@ -1,0 +1,37 @@
+"""The watch looks often enough to compare the members soon after a backup."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+
+from backstay.daemon.etcd_watch import interval_of_looks
+from backstay.snapshot.hash_history import HashHistory
+
+COMPACTION_SECONDS = 300
+
+
+def seconds_until_compared(timer: int, first_compaction: int, last_look: int) -> int:
+    """The backup is at second 0, and revisions are seconds. Each compaction has the revision of the one before it."""
+    history = HashHistory()
+    for now in range(timer, 3600, timer):
+        interval = interval_of_looks(is_in_trouble=False, backup_age=timedelta(seconds=now))
+        if timedelta(seconds=now - last_look) < interval:
+            continue
+        last_look = now
+        compact_revision = now - (now - first_compaction) % COMPACTION_SECONDS - COMPACTION_SECONDS
+        history = history.with_compaction(compact_revision)
+        if history.compaction_before(compact_revision) is not None:
+            return now
+    raise AssertionError("the members were never compared")
+
+
+@pytest.mark.parametrize("timer", [60, 120, 300])
+def test_the_newest_write_of_a_backup_is_compared_within_twenty_minutes(timer: int) -> None:
+    delays = [
+        seconds_until_compared(timer, first_compaction, last_look)
+        for first_compaction in range(10, COMPACTION_SECONDS + 1, 10)
+        for last_look in range(0, -COMPACTION_SECONDS, -timer)
+    ]
+    assert max(delays) <= 20 * 60
