@@ -89,6 +89,7 @@ bench: peers ## measure, side by side with etcd's own tools
 	@$(RUN) -m bench.outage
 	@$(RUN) -m bench.backups
 	@$(RUN) -m bench.nightly
+	@$(RUN) -m bench.three_members
 	@$(RUN) -m bench.kubernetes_repository
 	@$(RUN) -m bench.files
 	@$(RUN) -m bench.doctor

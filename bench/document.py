@@ -16,7 +16,7 @@ from bench import surroundings
 
 _HERE = Path(__file__).resolve().parent
 MANUAL, RESULTS = _HERE.parent / "docs" / "performance.md", _HERE / "results.md"
-IN_MANUAL = ("outage", "backups", "nightly", "kubernetes_repository")
+IN_MANUAL = ("outage", "backups", "nightly", "three_members", "kubernetes_repository")
 
 
 def publish(name: str, text: str) -> None:

@@ -100,11 +100,11 @@ def add_secrets(endpoint: str, count: int) -> None:
         list(pool.map(lambda key: client.kv.put(key, encrypt(KEY, key, plain)), keys))
 
 
-def beside_puts(etcd: EtcdProcess, job: Callable[[], Cost]) -> Cost:
-    """Do `job` while a client puts. The disk begins without the writes of earlier jobs."""
+def beside_puts(members: Sequence[EtcdProcess], job: Callable[[], Cost]) -> Cost:
+    """Do `job` while a client puts on each member. The disk begins without the writes of earlier jobs."""
     is_done = threading.Event()
 
-    def slowest_put() -> float:
+    def slowest_put(client: Client) -> float:
         slowest = 0.0
         while not is_done.wait(PUT_SECONDS):
             began = time.perf_counter()
@@ -113,15 +113,17 @@ def beside_puts(etcd: EtcdProcess, job: Callable[[], Cost]) -> Cost:
         return slowest
 
     os.sync()
-    patient = replace(ConnectionOptions.of([etcd.endpoint]), command_timeout_seconds=120)
-    with Client(patient) as client, ThreadPoolExecutor(1) as pool:
-        client.maintenance.status()  # connects
-        putting = pool.submit(slowest_put)
+    with contextlib.ExitStack() as stack:
+        patient = [replace(ConnectionOptions.of([member.endpoint]), command_timeout_seconds=120) for member in members]
+        clients = [stack.enter_context(Client(options)) for options in patient]
+        for client in clients:
+            client.maintenance.status()  # connects
+        putting = stack.enter_context(ThreadPoolExecutor(len(clients))).map(slowest_put, clients)
         try:
             cost = job()
         finally:
             is_done.set()
-        return cost._replace(slowest_put=putting.result())
+        return cost._replace(slowest_put=max(putting))
 
 
 @contextlib.contextmanager
@@ -146,7 +148,7 @@ def measure_peers(etcd: EtcdProcess) -> dict[str, Cost]:
         with new_directory():
             Path("key").write_text(f"{identity_of(os.urandom(32)).secret}\n")
             command = ["bash", "-eo", "pipefail", "-c", text]
-            return beside_puts(etcd, lambda: Cost(measure.run(command, variables, allowed=(0,))))
+            return beside_puts([etcd], lambda: Cost(measure.run(command, variables, allowed=(0,))))
 
     return {SAVE: script(BY_HAND.splitlines()[1]), "by hand": script(BY_HAND)}
 
@@ -166,7 +168,7 @@ def measure_runs(etcd: EtcdProcess, program: Program, keys: Path, jobs: Sequence
 
         def run(minutes: int) -> Cost:
             at = first + timedelta(minutes=minutes)
-            return beside_puts(etcd, lambda: program.run(["run", "--once"], environment, at))
+            return beside_puts([etcd], lambda: program.run(["run", "--once"], environment, at))
 
         costs = {job: run(RUNS[job]) for job in jobs}
         if (made := len(list(directory.glob("far/manifests/*/*")))) != min(2, len(jobs)):

@@ -110,9 +110,9 @@ def write(path: Path, records: Iterable[Record], compact: int) -> None:
     part.rename(path)
 
 
-def restore(snapshot: Path, directory: Path) -> None:
-    """Make a data directory that both servers can start on."""
-    command = ["snapshot", "restore", str(snapshot), "--data-dir", str(directory), "--keep-revision"]
+def restore(snapshot: Path, directory: Path, *options: str) -> None:
+    """Make a data directory that both servers can start on. `options` are those of `snapshot restore`."""
+    command = ["snapshot", "restore", str(snapshot), "--data-dir", str(directory), "--keep-revision", *options]
     subprocess.run([sys.executable, "-m", "backstay", *command], check=True, capture_output=True)
 
 

@@ -10,14 +10,12 @@ from pathlib import Path
 import pytest
 
 from backstay.etcd import Client, ConnectionOptions
-from backstay.etcd.metrics_page import read_metric
 from backstay.formats.hashkv import stores_hashes
-from backstay.runtime.clock import SystemClock
-from backstay.runtime.wait import wait_until
 from backstay.snapshot import hash_history
 from backstay.snapshot.save import save
 from tests.support.commands.repository_cli import RepositoryCli
-from tests.support.etcd.etcd_process import EtcdCluster, EtcdProcess, StartEtcd, free_ports
+from tests.support.etcd.compacted_cluster import CompactedCluster
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, free_ports
 from tests.support.harness import peers
 from tests.support.harness.peers import Peer
 
@@ -43,13 +41,14 @@ def client_of(member: EtcdProcess) -> Client:
 class Site:
     """Three members, and a host that backs up the member `one`. For that host, every database is large."""
 
-    def __init__(self, cluster: EtcdCluster, cli: RepositoryCli) -> None:
+    def __init__(self, cluster: CompactedCluster, cli: RepositoryCli) -> None:
         self.cluster = cluster
         self.cli = cli
         self._config = cli.directory / "backstay.toml"
         self._config.write_text(_TOML.format(cli=cli, endpoint=cluster.members["one"].endpoint))
         self._alerts = cli.directory / "alerts"
         cli.found()
+        cluster.compact()
 
     def run(self, *words: object) -> int:
         alert = f"/bin/sh -c '/bin/cat >> {self._alerts}'"
@@ -70,19 +69,6 @@ class Site:
     def alerts(self) -> str:
         return self._alerts.read_text()
 
-    def compact(self) -> None:
-        """What five minutes of Kubernetes bring: writes, and a compaction that every member has finished."""
-        with client_of(self.cluster.members["one"]) as client:
-            revision = client.kv.put(b"/busy", b"1").header.revision
-            client.kv.put(b"/busy", b"2")
-            finished = self._total("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count")
-            client.kv.compact(revision)
-        assert wait_until(
-            lambda: self._total("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count") >= finished + 3,
-            SystemClock(),
-            timeout=60,
-        )
-
     def restart(self, name: str) -> None:
         self.cluster.members[name].stop()
         self.cluster.start()
@@ -102,23 +88,13 @@ class Site:
         database.write_bytes(content.replace(VALUE, VALUE.upper()))
         self.cluster.start()
 
-    def computed_hashes(self) -> int:
-        """How often the running members have paused their writes for HashKV."""
-        return self._total("etcd_mvcc_hash_rev_duration_seconds_count")
-
-    def _total(self, metric: str) -> int:
-        options = ConnectionOptions.of(self.cluster.endpoints.split(","))
-        counts = [read_metric(options, endpoint, metric) for endpoint in options.endpoints]
-        assert None not in counts
-        return int(sum(filter(None, counts)))
-
 
 @pytest.fixture
 def site(
     peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[Site]:
     monkeypatch.setattr(sys.modules[save.__module__], "_QUICKLY_HASHED_BYTES", 0)
-    cluster = EtcdCluster(peer, tmp_path / "etcd", extra_args=["--strict-reconfig-check=false"])
+    cluster = CompactedCluster(peer, tmp_path / "etcd", extra_args=["--strict-reconfig-check=false"])
     try:
         yield Site(cluster.start(), RepositoryCli(tmp_path, capsys))
     finally:
@@ -131,14 +107,16 @@ def peer(request: pytest.FixtureRequest) -> Peer:
 
 
 @pytest.mark.parametrize("changed", ["one", "two"])
-def test_a_changed_value_is_reported_after_two_compactions(site: Site, changed: str) -> None:
-    site.compact()
+def test_a_changed_value_is_reported_after_three_compactions(site: Site, changed: str) -> None:
+    """The first one is older than the value, and the second one must have become the one before the last."""
+    site.cluster.compact()
     site.back_up()
     site.change_value(changed)
     site.back_up()
-    site.compact()
-    assert site.look() == []
-    site.compact()
+    for _ in range(2):
+        site.cluster.compact()
+        assert site.look() == []
+    site.cluster.compact()
     (evidence,) = site.look()
     assert f"member {changed}:" in evidence
     assert "[hashes-differ]" in site.alerts()
@@ -146,16 +124,16 @@ def test_a_changed_value_is_reported_after_two_compactions(site: Site, changed: 
     assert ("[backup-diverged]" in site.cli.out) == (changed == "one"), site.cli.out
     assert site.run("backup") == 4
     assert "members-disagree" in site.cli.err
-    assert site.computed_hashes() == 0
+    assert site.cluster.computed_hashes() == 0
 
 
 def test_the_report_outlasts_a_restart_and_ends_with_a_repair_and_a_new_backup(site: Site) -> None:
-    site.compact()
+    site.cluster.compact()
     site.back_up()
     site.change_value("one")
     site.back_up()
-    for _ in range(2):
-        site.compact()
+    for _ in range(3):
+        site.cluster.compact()
         found = site.look()
     assert found
     site.restart("one")
@@ -163,8 +141,8 @@ def test_the_report_outlasts_a_restart_and_ends_with_a_repair_and_a_new_backup(s
     assert site.run("backup") == 4
 
     site.put_value("one")
-    for _ in range(2):
-        site.compact()
+    for _ in range(3):
+        site.cluster.compact()
         found = site.look()
     assert found == []
     assert "backup-diverged" in site.cli.out
@@ -174,7 +152,7 @@ def test_the_report_outlasts_a_restart_and_ends_with_a_repair_and_a_new_backup(s
 
 
 def test_a_rolling_restart_and_a_learner_cause_no_alarm_and_no_pause(site: Site, start_etcd: StartEtcd) -> None:
-    site.compact()
+    site.cluster.compact()
     site.back_up()
     (port,) = free_ports(1)
     url = f"http://127.0.0.1:{port}"
@@ -192,9 +170,9 @@ def test_a_rolling_restart_and_a_learner_cause_no_alarm_and_no_pause(site: Site,
         site.restart(name)
         assert site.look() == []
         site.back_up()
-        assert site.computed_hashes() == 0
-        site.compact()
-    site.compact()
+        assert site.cluster.computed_hashes() == 0
+        site.cluster.compact()
+    site.cluster.compact()
     assert site.look() == []
 
 
@@ -204,7 +182,7 @@ def test_without_new_compactions_the_members_compute_their_hashes_once_a_day(
     for _ in range(2):
         site.back_up()
         assert site.look() == []
-        assert site.computed_hashes() == 2
+        assert site.cluster.computed_hashes() == 2
     monkeypatch.setattr(hash_history, "DUE_AFTER_SECONDS", 0)
     site.change_value("three")
     assert site.run("backup") == 4
@@ -214,10 +192,10 @@ def test_without_new_compactions_the_members_compute_their_hashes_once_a_day(
 @pytest.mark.parametrize("peer", peers.each_release(sorted(set(peers.VERSIONS) - set(STORING))), indirect=True)
 def test_a_release_without_stored_hashes_is_still_compared(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     for _ in range(2):
-        site.compact()
+        site.cluster.compact()
         site.back_up()
         assert site.look() == []
-        assert site.computed_hashes() == 2
+        assert site.cluster.computed_hashes() == 2
     monkeypatch.setattr(hash_history, "DUE_AFTER_SECONDS", 0)
     site.change_value("two")
     assert site.run("backup") == 4
