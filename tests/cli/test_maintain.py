@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -158,10 +159,38 @@ def test_a_drill_without_memory_blames_no_backup_and_stops_no_deletion(
     assert "drill-failed" not in host.findings()
 
 
+def test_a_drill_that_times_out_blames_no_backup_and_stops_no_deletion(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host.nights(4)
+    monkeypatch.setattr("backstay.cluster.quarantine.seconds_to_start", lambda *_: 0.0)
+    slow = host.root / "etcd"
+    slow.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0" || exec /bin/sleep 600\n')
+    slow.chmod(0o755)
+    assert host.nights(2, status=3)["maintenance"]["deleted"] == 1
+    assert "[drill-aborted]" in host.alerts[0]["text"]
+    assert "drill-failed" not in host.findings()
+
+
+def test_a_host_whose_runs_are_killed_in_their_drill_still_deletes(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    """In a pod, the kernel kills all processes together."""
+    host.nights(3)
+    monkeypatch.setattr(
+        repository_destination.OpenRepositoryCopy, "_test_restore", mock.Mock(side_effect=KeyboardInterrupt)
+    )
+    last_drilled = host.run("list", "near")[-1]["id"]
+    for _ in range(4):
+        host.now += timedelta(days=1, minutes=1)
+        host.run("run", "--once", status=130)
+    oldest, *daily = host.run("list", "near")
+    assert (oldest["id"], len(daily)) == (last_drilled, 3)
+    assert "drill-failed" not in host.findings()
+
+
 def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     host.nights(4)
     broken = host.root / "etcd"
-    broken.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0"\n')
+    broken.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0" || echo "panic: bad page"\n')
     broken.chmod(0o755)
     said = host.nights(2, status=4)["maintenance"]
     assert (said["deleted"], said["waiting"][0]["why"]) == (0, "until a drill has passed again")

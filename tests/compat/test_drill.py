@@ -82,6 +82,32 @@ def test_a_server_that_cannot_start_is_an_error_with_its_words(snapshot: Path, t
     assert "panic: no" in refused.value.why
 
 
+@pytest.mark.parametrize(
+    ("ending", "kind"),
+    [
+        ("exit 0", errors.DRILL_ABORTED),
+        ("kill -TERM $$", errors.DRILL_ABORTED),
+        ("echo 'runtime: failed to create new OS thread'; exit 2", errors.DRILL_ABORTED),
+        ("""echo '{"level":"fatal","error":"write wal: no space left on device"}'; exit 1""", errors.DRILL_ABORTED),
+        ("echo 'panic: open db: too many open files'; exit 2", errors.DRILL_ABORTED),
+        ("echo 'fatal error: runtime: out of memory'; exit 2", errors.MEMORY_EXHAUSTED),
+        ("""echo '{"level":"panic","error":"mmap: cannot allocate memory"}'; exit 2""", errors.MEMORY_EXHAUSTED),
+        ("""echo '{"level":"fatal","msg":"failed to recover v3 backend"}'; exit 1""", errors.ETCD_DOES_NOT_START),
+    ],
+)
+def test_only_a_refusal_of_the_data_judges_it(
+    ending: str, kind: errors.ErrorKind, snapshot: Path, tmp_path: Path
+) -> None:
+    fake = tmp_path / "etcd"
+    fake.write_text(f'#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.7.3" && exit\n{ending}\n')
+    fake.chmod(0o755)
+    program = find_etcd(fake, "")
+    assert program is not None
+    with pytest.raises(BackstayError) as ended:
+        rehearse(snapshot, program)
+    assert ended.value.kind is kind
+
+
 def test_a_program_that_is_not_etcd_is_refused() -> None:
     with pytest.raises(BackstayError) as refused:
         find_etcd(Path("/bin/true"), "")

@@ -9,6 +9,7 @@ A member of a larger cluster cannot be tested in this way, because one member al
 from __future__ import annotations
 
 import contextlib
+import re
 import signal
 import subprocess
 import tempfile
@@ -33,6 +34,15 @@ POLL_SECONDS = 0.05
 MORE_MEMORY = "give this host, unit or pod more memory, or test the backups on another machine"
 _ENDING_SECONDS = 1.0
 """A client notices the end of etcd before its parent does."""
+_REFUSAL = re.compile(r"""^.*(?:"level":"(?:fatal|panic)"|panic:| C \| ).*""", re.MULTILINE)
+"""The line with which etcd gives up. Parts of 3.4 write `C` for critical."""
+_LACK_OF_MEMORY = re.compile(r"out of memory|cannot allocate memory|failed to reserve [\w ]*memory", re.IGNORECASE)
+_TROUBLE_OF_HOST = re.compile(
+    "no space left|disk quota exceeded|file too large|too many open files|input/output error|read-only file system|"
+    "permission denied|operation not (permitted|supported)|resource temporarily unavailable|no such device|"
+    "address already in use|bind: |listen unix",
+    re.IGNORECASE,
+)
 _CLIENTS, _PEERS = "client:0", "peer:0"
 """The names of the sockets. etcd requires a port in them, and treats a URL's host as a path relative to its working directory."""
 _LONGEST_DIRECTORY = 90
@@ -59,8 +69,8 @@ def quarantined(
 ) -> Iterator[QuarantinedEtcd]:
     """Start `program` on `data_dir` and wait until it answers.
 
-    Raises `ETCD_DOES_NOT_START`, with the end of etcd's log, if etcd ends or does not answer in time, and
-    `MEMORY_EXHAUSTED` if it is killed.
+    Raises `ETCD_DOES_NOT_START` if etcd refuses the data, `MEMORY_EXHAUSTED` if it lacks memory, and `DRILL_ABORTED` if it is too
+    slow, or ends for another reason.
     """
     begun = clock.monotonic()
     timeout = seconds_to_start(data_dir, READY_SECONDS)
@@ -68,30 +78,44 @@ def quarantined(
         process = _launch(program, data_dir, log_path, name, sockets)
         try:
             options = ConnectionOptions.of([f"unix://{sockets / _CLIENTS}"])
-            if _wait(process, options, clock, timeout):
-                yield QuarantinedEtcd(options, program.version, clock.monotonic() - begun)
-                return
-        except BackstayError:
-            _refuse_killed(process)
+            if not _wait(process, options, clock, timeout):
+                raise errors.DEADLINE_EXCEEDED.error(f"no answer within {timeout:.0f} seconds")
+            yield QuarantinedEtcd(options, program.version, clock.monotonic() - begun)
+        except BackstayError as problem:
+            if (status := _exit_status(process)) is not None:
+                raise _error_of_exit(status, log_path, f"etcd {program.version}", data_dir) from problem
+            if isinstance(problem, errors.DeadlineExceeded):
+                what = "the etcd that tests the restored data did not answer in time"
+                raise errors.DRILL_ABORTED.error(what, why=problem.why or problem.what) from problem
             raise
-        else:
-            _refuse_killed(process)
         finally:
             _stop(process)
-    raise errors.ETCD_DOES_NOT_START.error(
-        f"etcd {program.version} does not start with the data in `{data_dir}`",
-        where=str(log_path),
-        why=log_tail(log_path),
-    )
 
 
-def _refuse_killed(process: subprocess.Popen[bytes]) -> None:
-    """A kill says nothing about the data. We have asked the kernel to take this etcd first."""
+def _error_of_exit(status: int, log_path: Path, etcd: str, data_dir: Path) -> BackstayError:
+    """The error for an `etcd` that has ended with `status`. Only its own refusal says anything about the data.
+
+    A refusal ends the retention and sends people to another backup, so a lack of anything on this host must never count as one.
+    """
+    last_words = log_tail(log_path)
+    if status in (KILLED, -signal.SIGKILL):  # we have asked the kernel to take this etcd first
+        what = "the etcd that tests the restored data was killed, probably for lack of memory"
+        return errors.MEMORY_EXHAUSTED.error(what, next_step=MORE_MEMORY)
+    log = log_path.read_text("utf-8", "replace") if log_path.exists() else ""
+    if found := _LACK_OF_MEMORY.search(log):
+        what = "the etcd that tests the restored data ran out of memory"
+        return errors.MEMORY_EXHAUSTED.error(what, why=found[0], next_step=MORE_MEMORY)
+    refusals = _REFUSAL.findall(log)
+    if refusals and not any(map(_TROUBLE_OF_HOST.search, refusals)):
+        what = f"{etcd} does not start with the data in `{data_dir}`"
+        return errors.ETCD_DOES_NOT_START.error(what, where=str(log_path), why=last_words)
+    return errors.DRILL_ABORTED.error(f"{etcd} has ended before it had tested the restored data", why=last_words)
+
+
+def _exit_status(process: subprocess.Popen[bytes]) -> int | None:
     with contextlib.suppress(subprocess.TimeoutExpired):
-        if process.wait(_ENDING_SECONDS) in (KILLED, -signal.SIGKILL):
-            raise errors.MEMORY_EXHAUSTED.error(
-                "the etcd that tests the restored data was killed, probably for lack of memory", next_step=MORE_MEMORY
-            )
+        return process.wait(_ENDING_SECONDS)
+    return None
 
 
 def _parent_of_sockets() -> Path:

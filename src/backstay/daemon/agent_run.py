@@ -21,7 +21,7 @@ from backstay.backups.agent.metrics import (
     exposition,
     trouble_samples,
 )
-from backstay.backups.agent.own_maintenance import expecting_drills, is_due, maintain_own
+from backstay.backups.agent.own_maintenance import expecting_drills, is_due, maintain_own, maintain_without_drills
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
 from backstay.backups.agent.stalled_archives import stalled_archives
@@ -166,11 +166,15 @@ class AgentRun(BaseRun):
         # From here on, a killed run has made its backups, and is a trouble of the checks.
         self._alerts.expect_maintenance(report)
         self._journal.end_attempt(self.role)
-        maintained = maintain_own(
-            self._promise, _repositories(self._copies_with_drill(self._note_restore)), report, self._clock
-        )
-        self._save_memory(maintained.memory, before=report.memory)
-        return maintained
+        copies = _repositories(self._copies_with_drill(self._note_restore))
+        if report.memory.unfinished_drill is not None:
+            report = maintain_without_drills(copies, report, self._clock)
+        begun = replace(report.memory, unfinished_drill=self._clock.now())
+        self._save_memory(begun, before=report.memory)
+        maintained = maintain_own(self._promise, copies, report, self._clock)
+        ended = replace(maintained.memory, unfinished_drill=None)
+        self._save_memory(ended, before=begun)
+        return replace(maintained, memory=ended)
 
     def alert_about_checks(self, report: AgentReport) -> None:
         """Tell about failed verifications, drills and deletions, and about what the new backups lack."""

@@ -115,3 +115,18 @@ class EtcdDoesNotStart(BackstayError):
 
 
 ETCD_DOES_NOT_START = EtcdDoesNotStart.kind
+
+
+class DrillAborted(BackstayError):
+    kind = ErrorKind(
+        code="drill-aborted",
+        exit_status=ExitStatus.ERROR,
+        side=Side.YOU,
+        meaning="The etcd that tests the restored data was too slow, or has ended without refusing that data. This says nothing "
+        "about the backup.",
+        next_step="check that this host has enough memory and processor time, and can run this etcd; or test the backups on "
+        "another machine",
+    )
+
+
+DRILL_ABORTED = DrillAborted.kind

@@ -210,7 +210,7 @@ def expired_vault_token(host: Host) -> Iterator[str]:
 @contextmanager
 def failing_drill(host: Host) -> Iterator[str]:
     etcd = host.root / "etcd"
-    etcd.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0"\n')
+    etcd.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0" || echo "panic: bad page"\n')
     etcd.chmod(0o755)
     yield "near far"
     etcd.unlink()

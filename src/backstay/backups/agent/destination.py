@@ -127,6 +127,10 @@ class CheckResult:
     """The new point, if it is not verified yet, because its drill will read it. Until then, no old point is marked."""
 
 
+NO_DRILL = (errors.TargetFull, errors.MemoryExhausted, errors.DrillAborted)
+"""The errors with which a drill yields to its host. They say nothing about the backup."""
+
+
 @dataclass(frozen=True, slots=True)
 class OwnMaintenance:
     """What an agent that maintains did at one copy. `drilled` is a drill that has passed.

@@ -119,6 +119,8 @@ class RunMemory:
     """Since when each run of the maintainer was killed, or has drilled in vain."""
     maintainer_began: datetime | None = None
     """When the maintainer last began to work."""
+    unfinished_drill: datetime | None = None
+    """When the agent began a drill from which it has not returned."""
 
     @property
     def newest_backup(self) -> datetime | None:
@@ -306,6 +308,7 @@ def encode(memory: RunMemory) -> bytes:
         "manifest_missed": _text(memory.manifest_missed),
         "maintainer_wasted_since": _text(memory.maintainer_wasted_since),
         "maintainer_began": _text(memory.maintainer_began),
+        "unfinished_drill": _text(memory.unfinished_drill),
         "copies": {
             name: {
                 "runs": [[_text(run.started), _text(run.ended), run.good] for run in copy.runs],
@@ -344,6 +347,7 @@ def decode(data: bytes) -> RunMemory:
         manifest_missed=_time(value.get("manifest_missed")),
         maintainer_wasted_since=_time(value.get("maintainer_wasted_since")),
         maintainer_began=_time(value.get("maintainer_began")),
+        unfinished_drill=_time(value.get("unfinished_drill")),
     )
 
 

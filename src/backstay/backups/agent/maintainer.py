@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from typing import Protocol
 
 from backstay import errors
-from backstay.backups.agent.destination import MaintenanceResult, OpenMaintainableCopy, with_vanished_finding
+from backstay.backups.agent.destination import NO_DRILL, MaintenanceResult, OpenMaintainableCopy, with_vanished_finding
 from backstay.backups.agent.journal import CopyMemory, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.errors import ExitStatus
@@ -109,12 +109,12 @@ def maintain(
 def _maintain_copy(
     name: str, opened: OpenMaintainableCopy, promised: Promised, memory: CopyMemory, now: datetime
 ) -> MaintenanceOutcome:
-    """A drill without room or memory must not stop the rest: the deletion of expired backups may be what makes room."""
+    """A drill that yields must not stop the rest: the deletion of expired backups may be what makes room."""
     rebuild = wants_rebuild(promised, memory, now)
     no_room = None
     try:
         result = opened.maintain(now, rebuild=rebuild, within=promised.verified_within)
-    except (errors.TargetFull, errors.MemoryExhausted) as problem:
+    except NO_DRILL as problem:
         if not rebuild:
             raise
         no_room = problem

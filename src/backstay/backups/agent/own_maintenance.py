@@ -40,6 +40,19 @@ def expecting_drills(
     return [name for name in names if promised.maintains and (at_once or _is_drill_due(promised, memory.of(name), now))]
 
 
+def maintain_without_drills(copies: Sequence[RepositoryCopy], report: AgentReport, clock: Clock) -> AgentReport:
+    """Finish the checks, and delete expired backups. Returns `report` with the results, to which `maintain_own` adds.
+
+    This comes first after a run that was killed in its drill. A host that is too small would else never delete anything.
+    """
+    outcomes = {outcome.name: outcome for outcome in report.outcomes}
+    for copy in copies:
+        outcome = outcomes.get(copy.name)
+        if outcome is not None and is_due(outcome):
+            outcomes[copy.name] = _with_result(outcome, _maintain_copy(copy, "", outcome.check, clock.now()))
+    return replace(report, outcomes=tuple(outcomes.values()))
+
+
 def maintain_own(
     promised: Promised, copies: Sequence[RepositoryCopy], report: AgentReport, clock: Clock
 ) -> AgentReport:
@@ -76,6 +89,9 @@ def _maintain_copy(copy: RepositoryCopy, point: str, check: CheckResult | None, 
 
 
 def _with_result(outcome: CopyOutcome, result: OwnMaintenance) -> CopyOutcome:
+    if (earlier := outcome.maintenance) is not None:
+        freed_bytes = earlier.freed_bytes + result.freed_bytes
+        result = replace(result, deleted=earlier.deleted + result.deleted, freed_bytes=freed_bytes)
     if isinstance(result.finished_check, errors.BackstayError):
         return replace(outcome, maintenance=result, check_failure=result.finished_check)
     return replace(outcome, maintenance=result, check=result.finished_check or outcome.check)

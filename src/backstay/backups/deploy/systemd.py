@@ -65,6 +65,8 @@ Nice=10
 IOSchedulingPriority=7
 # Without free memory, the kernel kills this service before etcd.
 OOMScoreAdjust=1000
+# If it kills only the etcd of a drill, the run goes on, and deletes expired backups.
+OOMPolicy=continue
 NoNewPrivileges=true
 # etcd's keys, and the directories of copies and metrics, may belong to another user.
 CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_DAC_READ_SEARCH

@@ -104,7 +104,7 @@ class DrillReport:
 
 
 def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress) -> DrillReport:
-    """Test the restore of `options.source`. Raises the errors of restoring, and `ETCD_DOES_NOT_START`."""
+    """Test the restore of `options.source`. Raises the errors of restoring, and those of `quarantined`."""
     began, watch = clock.now(), _Stopwatch(clock)
     if options.members == 1:
         return _drill(options, began, watch, disk, clock, progress)

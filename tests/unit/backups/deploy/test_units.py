@@ -104,6 +104,7 @@ def test_a_service_shares_the_scratch_directories_of_the_host_and_is_killed_befo
     writable = {line.partition("=")[2] for line in text.splitlines() if line.startswith("ReadWritePaths=")}
     assert {"-/tmp", "-/var/tmp", "-/data/scratch"} <= writable and "PrivateTmp" not in text
     assert parsed(text)["Service"]["OOMScoreAdjust"] == "1000"
+    assert parsed(text)["Service"]["OOMPolicy"] == "continue"
 
 
 def test_every_service_reads_the_variables_that_start_has_written() -> None:

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.backups.agent.destination import OwnMaintenance
+from backstay.backups.agent.destination import NO_DRILL, OwnMaintenance
 from backstay.backups.agent.maintainer import MaintenanceOutcome, MaintenanceReport
 from backstay.backups.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
 from backstay.cli import invocation
@@ -154,7 +154,7 @@ def _own_lines(own: OwnMaintenance | None) -> list[str]:
     if own is None:
         return []
     lines = [] if own.drill_failure is None else [f"drill failed: {own.drill_failure}"]
-    if isinstance(own.drill_failure, errors.TargetFull | errors.MemoryExhausted):
+    if isinstance(own.drill_failure, NO_DRILL):
         lines = [f"no drill: {own.drill_failure}; {own.drill_failure.next_step}"]
     if (drilled := own.drilled) is not None:
         server = drilled.engine.rpartition(", ")[2]
