@@ -10,6 +10,8 @@ import pytest
 
 from backstay.backups.create.changed_records import compute
 from backstay.backups.restore.rebuild import rebuild
+from backstay.repository.points import native_records
+from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.native_records import base_rows, proven_revisions
 from backstay.repository.records import record_of
 from backstay.repository.run.rows import decode_rows, encode_rows
@@ -94,3 +96,29 @@ def test_a_point_is_rebuilt_alike_at_every_revision(seed: int, tmp_path: Path) -
 
         native_result, python_result = both(rebuilt)
         assert native_result == python_result
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_the_same_deletions_are_found(seed: int, tmp_path: Path) -> None:
+    cluster, repo = history(seed), SampleRepository(spill=tmp_path)
+    point = repo.back_up(cluster)
+    revisions = range(cluster.revision // 2, cluster.revision)
+
+    def seek(key: bytes) -> bytes:
+        return b"/registry/2" if key.startswith(b"/registry/1") else key
+
+    found, wanted = both(lambda: sorted(PointView(repo.reader(point.manifest)).deleted_keys(revisions, seek)))
+    assert not isinstance(found, str)
+    assert found == wanted
+
+
+def test_room_is_asked_for_before_each_part_but_not_for_each_frame(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked: list[int] = []
+    part, frame = 1 << 20, 1 << 10
+    with native_records._SpillFile(tmp_path, 3 * part, part) as spill:
+        for added in range(0, 3 * part, frame):
+            monkeypatch.setattr(native_records, "grant_room", lambda *_, at=added: asked.append(at))
+            spill.note_added(frame)
+    assert asked == list(range(0, 3 * part, part // 4))

@@ -77,12 +77,11 @@ class PointView:
             runs = [reader.records() for reader in readers]
         return merge.everything(merge.merged(runs), self.point.facts.rule, self._vanished)
 
-    def deletions(self, since: int, seek: Seek) -> Iterator[StoredRecord]:
-        """The deletions from the revision `since` on, in any order, without the keys that `seek` skips."""
-        for reader in (reader for reader in self._readers if reader.footer.end >= since):
+    def deleted_keys(self, revisions: range, seek: Seek) -> Iterator[bytes]:
+        """The key of each deletion at these `revisions`, in any order, without the keys that `seek` skips."""
+        for reader in (reader for reader in self._readers if reader.footer.end >= revisions.start):
             reader.authenticate()
-            records = reader.within(b"", b"", seek=seek, since=since)
-            yield from (record for record in records if record.tombstone and record.main >= since)
+            yield from _deleted_keys(reader, revisions, seek)
 
     def alive_fields(self, at: int) -> Iterator[RecordFields]:
         """The `fields` of all keys that are `alive`. This is faster, because no value is decoded in Python."""
@@ -211,6 +210,17 @@ class PointView:
     @cached_property
     def _vanished(self) -> frozenset[tuple[int, int]]:
         return vanished_records(self._chain)
+
+
+def _deleted_keys(reader: RunReader, revisions: range, seek: Seek) -> Iterator[bytes]:
+    since = revisions.start
+    if native.absent is None:
+        from backstay.repository.points.native_records import deleted_keys
+
+        if (found := deleted_keys(reader.frames_within(seek=seek, since=since), revisions)) is not None:
+            return (key for key in found if seek(key) == key)
+    records = reader.within(b"", b"", seek=seek, since=since)
+    return (record.key for record in records if record.key and record.tombstone and record.main in revisions)
 
 
 def _is_for_extension(readers: Sequence[RunReader]) -> bool:

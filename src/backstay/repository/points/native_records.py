@@ -123,7 +123,7 @@ def _merged(
         pool = ThreadPoolExecutor(1, thread_name_prefix="backstay-frames")
         stack.callback(pool.shutdown, cancel_futures=True)
         for size in _merge_frames(merger, readers, pool):
-            spill.require_next_part()
+            spill.note_added(size)
             progress.advance(size)
     if merger.is_unusual:
         return None
@@ -185,6 +185,25 @@ def streamed_fields(point: PointReader, readers: Sequence[RunReader], *, is_stat
         return (record.fields for record in (point.state() if is_state else point.everything()) if record.key)
 
     return _streamed(point, readers, native.extension.PointMerger.take_fields, twin, is_state=is_state)
+
+
+def deleted_keys(frames: Iterator[tuple[bytes, int]], revisions: range) -> list[bytes] | None:
+    """The keys with a deletion at these `revisions`, in some `frames` of one run."""
+    with open(os.devnull, "rb") as unused:
+        merger = native.extension.PointMerger(
+            1, unused.fileno(), bytes(_KEY_SIZE), _PART_BYTES,
+            compact=0, tombstones_at=None, vanished=[], until=0, digests_tombstones=None,
+        )  # fmt: skip
+    merger.start_stream()
+    found: list[bytes] = []
+    while True:
+        is_over = merger.merge() is None
+        found += (
+            key for key, _, _, _, _, _, main, is_deletion in merger.take_fields() if is_deletion and main in revisions
+        )
+        if is_over or merger.is_unusual:
+            return None if merger.is_unusual else found
+        merger.give(*next(frames, (None, 0)))
 
 
 def _streamed(
@@ -317,11 +336,19 @@ class _SpillFile(NamelessFile):
         super().__init__(directory)
         self._part_bytes = part_bytes
         self._is_needed = size > part_bytes
+        self._unasked_bytes = part_bytes
         if self._is_needed:
             self.expect(size, can_wait=True)
         elif part_bytes > spare_memory():
             self.move_to_disk()  # long keys may need the file all the same, and it cannot move later
         self.pace_other_writers()
+
+    def note_added(self, size: int) -> None:
+        """Ask for room a few times for each part. Asking takes a millisecond, and a day of batches has 20,000 frames."""
+        self._unasked_bytes += size
+        if self._unasked_bytes >= self._part_bytes // 4:
+            self._unasked_bytes = 0
+            self.require_next_part()
 
     def require_next_part(self) -> None:
         """Raise `OSError` if there is no room for another part."""

@@ -11,6 +11,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from functools import wraps
+from itertools import groupby
 from typing import Concatenate, NamedTuple, ParamSpec, TypeVar
 
 from backstay import errors
@@ -165,18 +166,8 @@ class RunReader:
         Records before the revision `since` may be missing. Only the necessary frames are read. Their seals are checked, but not
         the SHA-256 of the object.
         """
-        # The oldest records of the key `first` may be at the end of the previous frame.
-        frames = self.footer.frames
-        start = max(0, bisect_left(frames, first, hi=self._count, key=lambda frame: frame.first) - 1)
-        stop = bisect_left(frames, end, hi=self._count, key=lambda frame: frame.first) if end else self._count
-        numbers = [
-            number
-            for number in range(start, stop)
-            if frames[number].highest >= since and (seek is None or self._may_have_wanted(number, seek))
-            if not self._is_known_to_lack(number, first, end, seek)
-        ]
         wanted = first
-        for records in self._records_of(numbers, cache):
+        for records in self._records_of(self._needed_frames(first, end, seek, since), cache):
             for record in records:
                 key = record.key
                 if key < wanted:
@@ -187,6 +178,14 @@ class RunReader:
                 wanted = found
                 if wanted == key:
                     yield record
+
+    def frames_within(self, *, seek: Seek, since: int) -> Iterator[tuple[bytes, int]]:
+        """Like `frames`, but only those that `within` reads for all keys."""
+        numbers = self._needed_frames(b"", b"", seek, since)
+        for _, group in groupby(enumerate(numbers), key=lambda counted: counted[1] - counted[0]):
+            consecutive = [number for _, number in group]
+            for window in self._windows(consecutive[0], consecutive[-1] + 1):
+                yield from ((content, frame.items) for frame, content in self._opened(window))
 
     def of_key(self, key: bytes, cache: FrameCache | None = None) -> list[StoredRecord]:
         """All records of `key` in this run, oldest first."""
@@ -235,6 +234,18 @@ class RunReader:
         for _, content in self._contents():
             digest.update(content)
         return digest.hexdigest()
+
+    def _needed_frames(self, first: bytes, end: bytes, seek: Seek | None, since: int) -> list[int]:
+        # The oldest records of the key `first` may be at the end of the previous frame.
+        frames = self.footer.frames
+        start = max(0, bisect_left(frames, first, hi=self._count, key=lambda frame: frame.first) - 1)
+        stop = bisect_left(frames, end, hi=self._count, key=lambda frame: frame.first) if end else self._count
+        return [
+            number
+            for number in range(start, stop)
+            if frames[number].highest >= since and (seek is None or self._may_have_wanted(number, seek))
+            if not self._is_known_to_lack(number, first, end, seek)
+        ]
 
     def _may_have_wanted(self, number: int, seek: Seek) -> bool:
         frames = self.footer.frames

@@ -147,7 +147,7 @@ class RepositorySource(Closing):
 
     def deleted_keys(self, first: Revision, seek: Seek) -> set[bytes]:
         """The keys with a deletion from `first` on, unless `seek` skips them. Unlike `records`, this merges and sorts nothing."""
-        return {record.key for record in self._view.deletions(first, seek) if self._shows(record)}
+        return set(self._view.deleted_keys(range(max(first, 1), self._revision + 1), seek))
 
     def stored_entries(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int, bool]]:
         """Every stored record up to a revision, in the order of keys: its entry, its revision, and whether it is a deletion."""
