@@ -44,7 +44,7 @@ def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
     if last_write(files) is None:
         return "the member has no log"
     last = end_of_log(files.log).last.index
-    if why := why_log_may_be_cut(files.log, may_be_restored=applied < revision):
+    if why := why_log_may_be_cut(files.log, last_index=last, may_be_restored=applied < revision):
         return why
     names = (raft_snapshot.parse_name(path.name) for path in files.database.parent.glob("*.snap"))
     reached = max([last, *(name.index for name in names if name is not None)])

@@ -76,6 +76,9 @@ def find_loss(
             ) as then,
             open_directory(old_directory, wal_directory=old_log, database_alone=True) as now,
         ):
+            if now.revision < then.revision:  # no need to read every record of both
+                why = f"the old data ends at revision {now.revision}, before the snapshot: a member that lagged, or an emptied disk"
+                return unknown(why, old_directory)
             old, restored = fingerprint_of(now), fingerprint_of(then)
             if why := _why_not_later(old, restored):
                 return unknown(why, old_directory)
@@ -100,8 +103,6 @@ def _why_not_later(old: Fingerprint, snapshot: Fingerprint) -> str:
     match compare(old, snapshot):
         case Relation.SAME | Relation.AHEAD:
             return ""
-        case Relation.BEHIND:
-            return f"the old data ends at revision {old.revision}, before the snapshot: a member that lagged, or an emptied disk"
         case Relation.UNKNOWN:
             return f"the old data has no record in common with the snapshot: {_ANOTHER_CLUSTER}"
         case _:

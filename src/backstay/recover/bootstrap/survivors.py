@@ -224,10 +224,14 @@ def uncommitted_entries(files: MemberFiles) -> int:
     return max(0, log.last_index - committed)
 
 
-def why_log_may_be_cut(directory: Path, *, may_be_restored: bool) -> str:
-    """Why the last readable entry of a log may not be the last one that etcd wrote; "" if it is."""
+def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: int | None = None) -> str:
+    """Why the last readable entry of a log may not be the last one that etcd wrote; "" if it is.
+
+    A caller that has just read the `last_index` passes it.
+    """
+    last = end_of_log(directory).last.index if last_index is None else last_index
     try:
-        log = read_segments(directory, end_of_log(directory).last.index, newest=copied)
+        log = read_segments(directory, last, newest=copied)
         size = (directory / log.end.segment).stat().st_size if log.end is not None else 0
     except (BackstayError, OSError) as problem:
         return f"the log cannot be read: {problem}"

@@ -63,6 +63,7 @@ class LocalSource:
 
     `log` is the log of a data directory, if it is not inside. `rolled_with` is the member with whose log the file is rolled
     forward. `fetched` is the temporary directory into which `path` was written; None if `path` existed before.
+    `is_read_back` is true if this process has written the file, and has computed its SHA-256 by reading it back.
     """
 
     path: Path
@@ -70,6 +71,7 @@ class LocalSource:
     log: Path | None = None
     rolled_with: MemberFiles | None = None
     fetched: Path | None = None
+    is_read_back: bool = False
 
     @property
     def files(self) -> MemberFiles | None:

@@ -109,6 +109,13 @@ class Reading:
         return replace((self.base or self).candidate.options, rolls_forward=is_part)
 
 
+class _CheckedDigest:
+    """The `PendingDigest` of a file that `is_read_back`."""
+
+    def require(self) -> None:
+        """The check has succeeded already."""
+
+
 class Reader(Closing):
     """Reads `candidates`. The temporary directory is created in the directory `beside`, and removed by `close`."""
 
@@ -151,8 +158,11 @@ class Reader(Closing):
     def verify(self, reading: Reading) -> Reading:
         """Read every record, and set the `facts`. Raises the errors of `examine`."""
         if reading.facts is None:
-            skip = reading.local.skip_hash_check
-            reading.facts = snapshot_restore.examine(reading.store, skip_hash_check=skip, progress=self._progress)
+            local = reading.local
+            digest = _CheckedDigest() if local.is_read_back and local.rolled_with is None else None
+            reading.facts = snapshot_restore.examine(
+                reading.store, skip_hash_check=local.skip_hash_check, progress=self._progress, digest=digest
+            )
         return reading
 
     def state_of(self, candidate: Candidate) -> KnownState:

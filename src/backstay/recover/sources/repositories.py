@@ -247,7 +247,7 @@ class Backups:
             point = open_chosen(self.repository, state)
             plan = plan_restore(point, directory / f"{state.point.id}.db", revision=state.revision)
             restore(point, plan, disk=LocalDisk(), clock=self.clock, entropy=os.urandom, progress=self.progress)
-        return LocalSource(plan.target, fetched=directory)
+        return LocalSource(plan.target, fetched=directory, is_read_back=True)
 
     def _completed_companions(self, point: Manifest) -> Sequence[CompanionFile]:
         """The companions of `point`. If it has lost a manifest or a key, the last complete backup of its host adds what is gone."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import mmap
 import os
 from collections.abc import Callable, Iterable, Iterator
@@ -97,12 +98,22 @@ def copied(path: Path) -> Buffer:
             return b""
         # Pages that are not written take no memory.
         copy = SparseCopy(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
-        for start in range(0, size, _BLOCK_BYTES):
+        start = 0
+        while (start := _next_data(file.fileno(), start, size)) < size:
             block = os.pread(file.fileno(), min(_BLOCK_BYTES, size - start), start)
             if block != zeros[: len(block)]:
                 copy.written = start + len(block)
                 copy[start : copy.written] = block
+            start += _BLOCK_BYTES
         return copy
+
+
+def _next_data(descriptor: int, start: int, size: int) -> int:
+    """The first offset from `start` on that may not be zero. etcd reserves 64 MB for each segment, which need not be read."""
+    try:
+        return os.lseek(descriptor, start, os.SEEK_DATA)
+    except OSError as problem:
+        return size if problem.errno == errno.ENXIO else start
 
 
 def map_written(path: Path) -> Buffer:

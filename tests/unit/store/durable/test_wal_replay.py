@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 import subprocess
 import sys
@@ -257,3 +258,12 @@ def test_a_copy_finds_a_byte_far_behind_the_last_record_as_a_mapping_does(stray:
 
     assert (log.torn is None) == (stray is None)
     assert log == read_segments(segment.parent, 0)
+
+
+def test_a_copy_of_a_segment_has_the_bytes_behind_a_hole(tmp_path: Path) -> None:
+    path = tmp_path / "segment.wal"
+    with path.open("wb") as file:
+        os.posix_fallocate(file.fileno(), 0, 9 << 20)
+        for offset in (0, (1 << 20) - 2, (5 << 20) + 4097):
+            os.pwrite(file.fileno(), b"record", offset)
+    assert copied(path)[:] == path.read_bytes()
