@@ -81,6 +81,8 @@ class Cluster:
         self._administrator = self._authorities.kubernetes.issue_cert(
             "admin", common_name="admin", organization_name="system:masters"
         )
+        self._tls = ssl.create_default_context(cadata=self._authorities.kubernetes.cert_pem.bytes().decode())
+        self._administrator.configure_cert(self._tls)
         self._etcd_credentials = self._write_etcd_credentials()
         opened.enter_context(private_network())
         opened.enter_context(answering(self._shared, self._answer))
@@ -117,9 +119,7 @@ class Cluster:
         return None
 
     def api_server(self, host: Host) -> ApiServer:
-        tls = ssl.create_default_context(cadata=self._authorities.kubernetes.cert_pem.bytes().decode())
-        self._administrator.configure_cert(tls)
-        return ApiServer(host.machine.address, tls)
+        return ApiServer(host.machine.address, self._tls)
 
     def is_ready(self, host: Host) -> bool:
         """Whether the API server of `host` is ready."""

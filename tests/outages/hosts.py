@@ -116,9 +116,9 @@ class Host(ABC):
     def start(self, program: str) -> None:
         """Let the supervisor try to start the program, and do not wait."""
 
-    def restart(self, program: str) -> None:
-        self.stop(program)
-        self.start(program)
+    @abstractmethod
+    def end_pauses(self) -> None:
+        """Let the time pass until the supervisor tries a failing program again. Long pauses save processor time."""
 
     @abstractmethod
     def _etcd_certificates(self) -> dict[str, tuple[str, str]]: ...
@@ -131,7 +131,7 @@ class Host(ABC):
 
     def _write_unit(self, name: str, *lines: str) -> None:
         text = "\n".join(
-            ["[Service]", *lines, "Restart=always", "RestartSec=4", "[Install]", "WantedBy=multi-user.target\n"]
+            ["[Service]", *lines, "Restart=always", "RestartSec=15", "[Install]", "WantedBy=multi-user.target\n"]
         )
         self.machine.write(f"{PACKAGED_UNITS}/{name}.service", text)
         wants = f"{UNITS}/multi-user.target.wants"
@@ -184,6 +184,9 @@ class KubeadmHost(Host):
     def start(self, program: str) -> None:
         self.kubelet.restart()
         self.kubelet.go_on()
+
+    def end_pauses(self) -> None:
+        self.kubelet.restart()
 
     def _etcd_certificates(self) -> dict[str, tuple[str, str]]:
         names = {
@@ -252,6 +255,11 @@ class SystemdHost(Host):
 
     def start(self, program: str) -> None:
         self.systemd.services[program].start(waits=False)
+
+    def end_pauses(self) -> None:
+        for service in self.systemd.services.values():
+            if service.process is None:
+                service.end_pause()
 
     def _place_of(self, program: str, name: str) -> tuple[str, str]:
         """The file with a flag, and the text before its value."""

@@ -36,7 +36,7 @@ class MachineKubelet(Kubelet):
         self._own_process: object = None
         self.launches = Counter[str]()
         super().__init__(
-            machine.path("/"), {}, machine.path("/run/kubelet"), look_seconds=0.2, restart_seconds=(2.0, 6.0)
+            machine.path("/"), {}, machine.path("/run/kubelet"), look_seconds=0.5, restart_seconds=(4.0, 60.0)
         )
 
     def _synchronize(self) -> bool:

@@ -94,6 +94,8 @@ class Outage:
     def _await(self, program: str, hosts: list[Host], serves: Callable[[Host], object], seconds: float) -> None:
         deadline = time.monotonic() + seconds
         starts = {host: host.starts(program) for host in hosts}
+        for host in hosts:
+            host.end_pauses()
 
         def is_settled(host: Host) -> bool:
             if host.process(program) is not None:
@@ -102,7 +104,7 @@ class Outage:
 
         waiting = list(hosts)
         while waiting and time.monotonic() < deadline:
-            time.sleep(0.5)
+            time.sleep(1)
             waiting = [host for host in waiting if not is_settled(host)]
 
 

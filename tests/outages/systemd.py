@@ -24,7 +24,7 @@ from tests.support.life.machine import Machine, Screen, eventually
 
 UNITS, PACKAGED_UNITS = "/etc/systemd/system", "/usr/lib/systemd/system"
 _START_SECONDS, _STOP_SECONDS = 90, 10
-_TICK_SECONDS = 0.1
+_TICK_SECONDS = 0.3
 
 
 class Service:
@@ -37,7 +37,7 @@ class Service:
         self._process: subprocess.Popen[bytes] | None = None
         self._last_status = 0
         self._supervisor: threading.Thread | None = None
-        self._is_stopping = threading.Event()
+        self._is_stopping, self._is_pause_over = threading.Event(), threading.Event()
         self.reload()
 
     @property
@@ -80,8 +80,13 @@ class Service:
     def stop(self) -> None:
         if (supervisor := self._supervisor) is not None:
             self._is_stopping.set()
+            self.end_pause()
             supervisor.join()
             self._supervisor = None
+
+    def end_pause(self) -> None:
+        """Skip the rest of RestartSec=, or else the next one."""
+        self._is_pause_over.set()
 
     def properties(self) -> dict[str, object]:
         between = "start" if self.process is not None else "auto-restart"
@@ -98,7 +103,9 @@ class Service:
     def _supervise(self) -> None:
         while True:
             self._run_once()
-            if self._is_stopping.wait(float(self._last("RestartSec", "0.1"))):
+            self._is_pause_over.wait(float(self._last("RestartSec", "0.1")))
+            self._is_pause_over.clear()
+            if self._is_stopping.is_set():
                 break
             self.restarts += 1
             self._log(f"{self.name}: Scheduled restart job, restart counter is at {self.restarts}.")
