@@ -22,7 +22,8 @@ _ELSEWHERE = re.compile(r"ssh (\S+) sudo backstay doctor")
 _ASKS_FIRST = re.compile(r"backstay (recover|doctor .*--fix|defragment)[^&]*?(?=\s*(&&|$))")
 _NAME_WANTED = re.compile(r"--cluster-name cp\d")
 _FIRST_CHOICE = re.compile(r"\(1\) `([^`]+)`")
-_OF_A_BUSY_MACHINE = ("process-starved", "slow-disk", "slow-network", "sync-critical", "checks-unfinished")
+_OF_A_BUSY_MACHINE = ("checks-unfinished", "process-starved", "slow-disk", "slow-network", "sync-critical")
+_UNFINISHED = "checks-unfinished"
 
 
 @dataclass
@@ -74,7 +75,7 @@ class Administrator:
         for _ in range(3):
             screen, shown = self._type(host, line)
             self.referee.check_command(line, screen)
-            if shown["cause"] not in _OF_A_BUSY_MACHINE:
+            if shown["cause"] not in _OF_A_BUSY_MACHINE and _UNFINISHED not in screen:
                 break
         printed = re.search(r"^NEXT: +(.*)", screen, re.MULTILINE)
         return Diagnosis(
@@ -107,6 +108,8 @@ class Administrator:
     def _paste(self, host: Host, line: str) -> None:
         """`--yes` and `--cluster-name` are the answers to the questions that a terminal would show."""
         screen, _ = self._type(host, _ASKS_FIRST.sub(r"\g<0> --yes", line))
+        if "nothing was changed" in screen and _UNFINISHED in screen:  # the machine is busy
+            screen, _ = self._type(host, _ASKS_FIRST.sub(r"\g<0> --yes", line))
         if name := _NAME_WANTED.search(screen.partition("Error:")[2]):
             screen, _ = self._type(host, _ASKS_FIRST.sub(rf"\g<0> --yes {name[0]}", line))
         if "code: source-unclear" in screen and (choice := _FIRST_CHOICE.search(screen)):
@@ -118,5 +121,5 @@ class Administrator:
     def _type(self, host: Host, line: str) -> tuple[str, dict[str, str]]:
         self.transcript.append(f"[{time.strftime('%X')}] {host.name}$ {line}")
         screen, shown = self.outage.cluster.type(host, line)
-        self.transcript.append(f"{screen.text}[status {screen.status}]\n")
+        self.transcript.append(f"{screen.text}[{time.strftime('%X')}] status {screen.status}\n")
         return screen.text, shown

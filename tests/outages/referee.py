@@ -13,7 +13,7 @@ from tests.outages.outage import Outage
 
 STEPS_PER_FAULT = 3
 _OF_A_START = ("none", "unknown", "api-server-not-ready", "member-unreachable", "quorum-lost", "etcd-not-running")
-_ERROR = re.compile(r"^(?:Error: |Traceback ).*", re.MULTILINE)
+_ERROR = re.compile(r"^(?:Error: |Traceback |warning: nothing was changed).*", re.MULTILINE)
 
 
 class GiveUp(Exception):
