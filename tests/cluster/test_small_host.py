@@ -19,12 +19,12 @@ for batch in range(int(sys.argv[1]) // 100):
 
 
 def set_up(host: Host, keys: int) -> None:
-    """Nightly backups, of which two are kept. The first one is drilled without a limit."""
+    """Nightly backups, of which three are kept. The first one is drilled without a limit."""
     host.check("cp /opt/judge/etcd /usr/local/bin; systemd-run etcd --data-dir /var/lib/etcd")
     host.until("/opt/judge/etcdctl endpoint health")
     host.guest.write("fill.py", _FILL)
     host.check(f"python3 fill.py {keys}")
-    policy = "--schedule 02:00 --keep-daily 2 --no-archive"
+    policy = "--schedule 02:00 --keep-daily 3 --no-archive"
     host.check(f"backstay config init --endpoints http://127.0.0.1:2379 --to /mnt/backups {policy}")
     host.mail_alerts()
     assert "has all data" in host.check("backstay deploy systemd --start 2>&1")
@@ -57,7 +57,7 @@ def test_it_keeps_its_backups_and_its_retention_and_says_what_to_do(
     assert ("Memory cgroup out of memory" in host.check("dmesg")) == is_killed
     assert len(set(made)) == 5
     drilled, *newest = host.backstay("list near")
-    assert [backup["id"] for backup in newest] == made[-2:], f"beside {drilled['id']}, the last one that was drilled"
+    assert [backup["id"] for backup in newest] == made[-3:], f"beside {drilled['id']}, the last one that was drilled"
     assert data_files[-1] == data_files[-2], "as much is deleted as is added"
     status = host.run("backstay status")
     assert status.status == 3, status
