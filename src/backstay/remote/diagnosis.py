@@ -63,6 +63,7 @@ from backstay.verdict.verdicts import Conflict
 SERVES, RUNS, DOWN = "serves", "does not serve", "down"
 API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
 
+_NOT_SERVING = (RUNS, DOWN, EMPTY)
 _OF_THE_NETWORK = (quorum.lost.cause, network.blocked.cause)
 """The causes that a running member finds if only the other members are missing."""
 _ONLY_SYMPTOMS = (
@@ -128,7 +129,8 @@ class ClusterDiagnosis:
     @property
     def links(self) -> tuple[LinkState, ...]:
         """The links of all hosts, from kubectl down."""
-        return merge_links({row.host: row.links for row in self.hosts})
+        is_member_down = any(row.state in _NOT_SERVING for row in self.hosts)
+        return merge_links({row.host: _own_links(row) if is_member_down else row.links for row in self.hosts})
 
 
 def examine_host(
@@ -324,6 +326,13 @@ def _explained_by(ailment: Ailment, diagnosis: ClusterDiagnosis, *, are_all_up: 
     return explained
 
 
+def _own_links(row: HostDiagnosis) -> tuple[LinkState, ...]:
+    """A host that only misses another member has a sound one itself. The lines of that member's host say more."""
+    if row.state != SERVES or row.cause != quorum.unreachable.cause:
+        return row.links
+    return tuple(LinkState(link=one.link, state=State.SOUND) if one.link is Link.MEMBER else one for one in row.links)
+
+
 def _is_timeout(row: HostDiagnosis) -> bool:
     return row.fault is not None and row.fault.role is Role.TIMEOUT
 
@@ -418,7 +427,7 @@ def _row_with_cause(rows: Sequence[HostDiagnosis], concerned: Collection[str]) -
 
     worst = max(row.severity for row in rows)
     candidates = sorted((row for row in rows if row.severity is worst or row.state == UNKNOWN), key=order)
-    is_member_down = any(row.state in (RUNS, DOWN, EMPTY) for row in rows)
+    is_member_down = any(row.state in _NOT_SERVING for row in rows)
     faults = {
         replace(_fault_in_cluster(row, is_member_down=is_member_down), rank=rank, host=row.host): row
         for rank, row in enumerate(candidates)

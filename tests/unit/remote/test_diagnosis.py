@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from backstay.doctor.chain import Fault, Link, Role
+from backstay.doctor.link_states import LinkState, State
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import Command
 from backstay.errors.unknown import Unknown
@@ -88,3 +89,11 @@ def test_a_member_outside_the_list_of_hosts_can_be_called_gone_on_the_first_scre
     ]
     answer = diagnosis.conclude(rows, Command("--hosts cp1,cp2"), None)
     assert "`backstay recover --hosts cp1,cp2 --gone cp3`" in answer.decision
+
+
+def test_a_member_that_is_down_is_shown_on_its_own_host_only() -> None:
+    silent = LinkState(link=Link.MEMBER, state=State.BROKEN, fact="member cp3: refused")
+    down = LinkState(link=Link.PROCESS, state=State.BROKEN, fact="down")
+    rows = (row("cp1", diagnosis.SERVES, "member-unreachable", links=(silent,)), replace(STOPPED, links=(down,)))
+    links = diagnosis.ClusterDiagnosis(cause="", sentence="", severity=Severity.ERROR, hosts=rows).links
+    assert [(one.hosts, one.fact) for one in links if one.state is State.BROKEN] == [(("cp3",), "down")]
