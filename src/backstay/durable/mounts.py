@@ -45,7 +45,9 @@ class MountEntry(NamedTuple):
 
 def read_mount_table(table: Path) -> list[MountEntry]:
     """The entries, with mount points as the kernel writes them: `/mnt/nas/` is `/mnt/nas`. Empty if `table` is unreadable."""
-    return [MountEntry(row[0], os.path.normpath(_plain(row[1])), row[2], "".join(row[3:4])) for row in _rows(table)]
+    return [
+        MountEntry(_plain(row[0]), os.path.normpath(_plain(row[1])), row[2], "".join(row[3:4])) for row in _rows(table)
+    ]
 
 
 def mount_of(target: Path | int) -> Mount | None:
@@ -118,7 +120,7 @@ def share_server(path: str | Path, table: Path = _MOUNTS) -> str:
 
 def _rows(table: Path) -> list[list[str]]:
     try:
-        lines = table.read_text("utf-8", "replace").splitlines()
+        lines = os.fsdecode(table.read_bytes()).splitlines()
     except OSError:
         return []
     rows = [line.split() for line in lines if not line.lstrip().startswith("#")]

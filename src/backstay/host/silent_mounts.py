@@ -15,6 +15,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+from backstay.durable.mounts import read_mount_table
+
 ANSWER_SECONDS = 3.0
 _MOST_LINKS = 40
 WITH_SERVER = re.compile(r"nfs4?$|cifs|smb|9p|vboxsf|virtiofs|fuse(?!ctl)|gluster|ceph|vmhgfs|prl_fs|lustre")
@@ -60,18 +62,8 @@ def is_below(path: Path, mounts: Iterable[Mount]) -> bool:
 
 
 def _with_server(table: Path) -> list[Mount]:
-    try:
-        rows = [line.split(" ") for line in os.fsdecode(table.read_bytes()).splitlines()]
-    except OSError:
-        return []
-    return [
-        Mount(_plain(row[0]), Path(_plain(row[1])), row[2]) for row in rows if row[2:] and WITH_SERVER.match(row[2])
-    ]
-
-
-def _plain(word: str) -> str:
-    """The kernel writes spaces and some other characters as octal numbers."""
-    return re.sub(r"\\([0-7]{3})", lambda found: chr(int(found[1], 8)), word)
+    served = (entry for entry in read_mount_table(table) if WITH_SERVER.match(entry.file_system))
+    return [Mount(entry.source, Path(entry.point), entry.file_system) for entry in served]
 
 
 def _ask(path: Path) -> None:
