@@ -169,7 +169,9 @@ def test_a_drill_that_times_out_blames_no_backup_and_stops_no_deletion(
     slow.chmod(0o755)
     assert host.nights(2, status=3)["maintenance"]["deleted"] == 1
     assert "[drill-aborted]" in host.alerts[0]["text"]
-    assert "drill-failed" not in host.findings()
+    host.nights(3, status=3)
+    assert host.findings() == {"drill-overdue", "trouble-open"}
+    assert "NEXT: check that this host has enough memory" in host.run("status", status=3, text=True)
 
 
 def test_a_host_whose_runs_are_killed_in_their_drill_still_deletes(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -59,7 +59,7 @@ def test_it_keeps_its_backups_and_its_retention_and_says_what_to_do(
     drilled, *newest = host.backstay("list near")
     assert [backup["id"] for backup in newest] == made[-3:], f"beside {drilled['id']}, the last one that was drilled"
     assert data_files[-1] == data_files[-2], "as much is deleted as is added"
-    status = host.run("backstay status")
+    status = host.run("backstay status -v")
     assert status.status == 3, status
     assert "more memory" in status.out
     assert "drill-failed" not in status.out

@@ -14,7 +14,7 @@ from pathlib import PurePath
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.agent.destination import POINTS_DISPUTED, CopyState, Verified
+from backstay.backups.agent.destination import NO_DRILL, POINTS_DISPUTED, CopyState, Verified
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.last_assessments import assessment_findings, describe_newest, divergence_findings
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
@@ -116,6 +116,10 @@ class Cause(NamedTuple):
     host: str = ""
 
 
+_WITHOUT_DRILL = frozenset(Cause(error.kind.code) for error in NO_DRILL)
+"""These explain why drills are overdue, and say what to do."""
+
+
 @dataclass(frozen=True, slots=True)
 class CopyStatus:
     """One copy: its state, or the error if it could not be read. `location` comes from the configuration."""
@@ -174,12 +178,13 @@ class ClusterStatus:
     def troubles(self) -> tuple[Finding, ...]:
         """The findings that rule out OK, the most urgent first. A rebuilt machine or an unread storage may explain the others."""
 
-        def urgency(finding: Finding) -> tuple[bool, bool, bool, Severity, bool]:
+        def urgency(finding: Finding) -> tuple[bool, bool, bool, Severity, bool, bool]:
             is_rebuilt = self.causes.get(finding) == Cause(errors.RECOVERY_UNFINISHED.code)
             is_loss = finding.code == HISTORY_BREAK.code and not isinstance(finding, Suspicion)
             is_unread = finding.code in (COPY_TAMPERED.code, COPY_UNREACHABLE.code)
             is_news = finding.code in (HISTORY_BREAK.code, ATTEMPT_FAILED.code)
-            return is_loss, is_rebuilt, is_unread, finding.severity, is_news
+            prevents_drills = self.causes.get(finding) in _WITHOUT_DRILL
+            return is_loss, is_rebuilt, is_unread, finding.severity, is_news, prevents_drills
 
         troubles = (finding for finding in self.findings if finding.severity > Severity.NOTE)
         return tuple(sorted(troubles, key=urgency, reverse=True))
