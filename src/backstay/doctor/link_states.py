@@ -67,11 +67,11 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
     ):
         return server.kubectl.why if server.kubectl is not None else ""
     if link is Link.API_SERVER and server is not None and api_server.not_ready in rules:
-        return api_server.describe(server) if server.is_running else _down(server.log)
+        return api_server.describe(server) if server.is_running else describe_down(server.log)
     if link is Link.PROCESS and process.not_running in rules:
-        return _down(facts.log)
+        return describe_down(facts.log)
     if link is Link.PROCESS and installation.server_not_running in rules:
-        return _down(facts.server_log)
+        return describe_down(facts.server_log)
     if process.not_running in rules:  # the line of the process says more than the silence of its member
         faults = [fault for fault in faults if fault.rule is not quorum.unreachable]
     return next((_fact_of(fault, facts) for fault in faults if fault.link is link and _is_breaking(fault)), "")
@@ -90,7 +90,8 @@ def _is_breaking(fault: ProvenFault) -> bool:
     return fault.role is not Role.RISK or fault.proof.severity is Severity.ERROR
 
 
-def _down(log: Maybe[Log] | None) -> str:
+def describe_down(log: Maybe[Log] | None) -> str:
+    """The fact about a process that is down."""
     ending = log.ending if isinstance(log, Log) else ""
     return f"down; {ending or 'no log shows how it ended'}"
 

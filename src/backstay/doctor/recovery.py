@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import assert_never
 
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.facts import Facts, Part, Refusal, RestoreSource, StoredFacts
+from backstay.doctor.facts import Facts, Part, Peer, Refusal, RestoreSource, StoredFacts
 from backstay.doctor.repairs.settings import Draft
 from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
 from backstay.doctor.service import DOCTOR, doctor_on, etcd_log, is_pod_address, restart_steps
-from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
+from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.history.holds import KeptBackup, LossFinding
 from backstay.host import UnitState
@@ -24,6 +24,7 @@ from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.host.service_commands import control
+from backstay.https.loopback import is_loopback
 from backstay.recover.bootstrap.survivors import NO_LOG, Survivor
 from backstay.recover.distributions import Distribution, distribution_of, stop_command
 from backstay.recover.host.eligibility import why_k0s_needs_steps
@@ -163,8 +164,14 @@ def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision
 
 def doctor_first(facts: Facts) -> str:
     """The beginning of advice to look at other hosts; empty if --hosts cannot reach them, or already lists as many."""
+    everywhere = doctor_on_all_hosts(facts)
+    return advice("`{}` examines all hosts. Without ssh, ", everywhere) if everywhere else ""
+
+
+def doctor_on_all_hosts(facts: Facts) -> Command:
+    """No command if --hosts cannot reach the other hosts, or already lists as many."""
     hosts = _all_hosts(facts) if facts.examined_hosts <= len(facts.peers) else ""
-    return advice("`backstay doctor --hosts {}` examines all hosts. Without ssh, ", hosts) if hosts else ""
+    return suggest(OWN, "backstay doctor --hosts {}", hosts) if hosts else NO_COMMAND
 
 
 def _recover_first(facts: Facts) -> str:
@@ -350,6 +357,8 @@ def ask_the_others(facts: Facts) -> Decision:
     """Look at the members that do not answer. Starting them loses nothing, and only a person can know that they are lost."""
     if (here := other_etcd_first(facts)) is not None:
         return here
+    if facts.is_recoverable and facts.peers and all(_was_on_this_host(peer, facts) for peer in facts.peers):
+        return _go_on_without_peers(facts)
     silent = [peer for peer in facts.peers if isinstance(peer.answer, Unknown)] or list(facts.peers)
     first = min(silent, key=lambda peer: peer.listens)
     names = listed(peer.name for peer in silent)
@@ -391,6 +400,23 @@ def ask_the_others(facts: Facts) -> Decision:
     following = next((peer for peer in silent if peer.name > facts.installation.name), None)
     look = doctor_on(following.host, facts) if following else suggest(OWN, "sudo backstay recover --look")
     return Decision(task, look, unknown)
+
+
+def _was_on_this_host(peer: Peer, facts: Facts) -> bool:
+    """Whether nothing listens at the address of `peer`, which is one of this host. A loopback address may be a tunnel."""
+    return not peer.listens and peer.host in facts.addresses and not is_loopback(peer.host)
+
+
+def _go_on_without_peers(facts: Facts) -> Decision:
+    """There is no other host to ask. An installer may have run a temporary member here."""
+    names = [peer.name for peer in facts.peers]
+    task = advice(
+        "nothing listens at the address of {}, which is on this host. Start that etcd if you still have it; else run "
+        "`sudo backstay recover{}`",
+        listed(names),
+        options("--gone", names),
+    )
+    return Decision(task, suggest(OWN, "sudo backstay recover --plan{}", options("--gone", names)))
 
 
 def _is_damaged(facts: Facts) -> bool:

@@ -51,6 +51,8 @@ class Process:
     static_pod: str = ""
     working_directory: str = ""
     container_root: Path | None = None
+    has_other_network: bool = False
+    """Whether it is known to be in another network namespace than this process."""
 
     def runs(self, *programs: str) -> bool:
         """Whether it runs one of the `programs` for this host: not in a user's pod or in a lab, and not as a proxy."""

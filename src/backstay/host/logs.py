@@ -119,7 +119,9 @@ class Log:
     def ending(self) -> str:
         """How often a program that is down was restarted, and how it has last ended; "" if neither is known."""
         restarts = max(self.restarts, sum(BEGINS.search(line) is not None for line in self.lines) - 1)
-        parts = (counted(restarts, "restart") if restarts else "", self.last_words)
+        own_lines = [line for line in self.lines if not _OF_SYSTEMD.search(line)]
+        last_line = f"its last line: {message_of(own_lines[-1])}" if own_lines else ""
+        parts = (counted(restarts, "restart") if restarts else "", self.last_words or last_line)
         return "; ".join(filter(None, parts))
 
     def since(self, moment: datetime) -> Log:

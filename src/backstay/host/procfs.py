@@ -96,11 +96,15 @@ def _with_environment(process: Process, entry: Path) -> Process:
     process = replace(process, variables=_variables(entry))
     try:
         is_contained = os.readlink(entry / "ns/mnt") != os.readlink(entry.parent / "self/ns/mnt")
+        has_other_network = os.readlink(entry / "ns/net") != os.readlink(entry.parent / "self/ns/net")
         working_directory = os.readlink(entry / "cwd").removesuffix(" (deleted)")
     except OSError:
         return process
     return replace(
-        process, working_directory=working_directory, container_root=entry / "root" if is_contained else None
+        process,
+        working_directory=working_directory,
+        container_root=entry / "root" if is_contained else None,
+        has_other_network=has_other_network,
     )
 
 

@@ -13,18 +13,20 @@ from backstay.doctor.chain import Fault, Link, Role, find_cause
 from backstay.doctor.diagnosis import diagnose_with
 from backstay.doctor.facts import Facts
 from backstay.doctor.rules import RULES
+from backstay.etcd.connection_options import Endpoint
 from backstay.host import UnitState
 from backstay.host.logs import parse_log
 from backstay.recover.host.admin_kubeconfig import KubectlResult
 from tests.support.incidents.doctor_failures import DAMAGED, DEAD
-from tests.support.incidents.doctor_triggers import TRIGGERS
+from tests.support.incidents.doctor_triggers import OTHER_URL, TRIGGERS, no_answer
 from tests.support.incidents.doctor_units import EMPTY, said
 from tests.support.incidents.vital_signs import recorded
-from tests.unit.doctor.healthy import api_server, facts
+from tests.unit.doctor.healthy import ETCD, INSTALLATION, api_server, facts, health, live, peer
 
 ALL_FAULTS = [Fault(link=link, role=role) for link, role in product(Link, Role)]
 BREAKING = (Role.CAUSE, Role.SYMPTOM, Role.TIMEOUT)
 ADDRESS = "https://127.0.0.1:6443"
+SILENT = replace(no_answer(), endpoint=Endpoint.parse(OTHER_URL))
 SLOW_DISK = "leader syncs in 1.5 s"
 
 
@@ -118,9 +120,38 @@ def test_a_stalling_disk_is_blamed_for_an_api_server_only_if_that_waits_for_etcd
 
 
 def test_a_silent_member_of_a_cluster_that_serves_does_not_hide_a_broken_api_server() -> None:
-    both = replace(TRIGGERS["member-unreachable"](), api_server=api_server(ready=500))
-    assert both.serves
+    both = facts(live=live([health(), SILENT]), api_server=api_server(ready=500))
     assert said(both).cause == "api-server-not-ready"
+
+
+def test_a_silent_member_comes_first_if_the_api_server_dials_it() -> None:
+    both = facts(live=live([health(), SILENT]), api_server=api_server(OTHER_URL, ready=500))
+    assert said(both).cause == "member-unreachable"
+
+
+def test_a_member_that_is_silent_beside_a_serving_cluster_is_examined_from_both_sides() -> None:
+    """Behind a firewall, its own host finds nothing."""
+    answer = said(facts(live=live([health(), SILENT]), peers=(peer("cp2", OTHER_URL),)))
+    assert answer.next_command == "backstay doctor --hosts 10.0.0.1,10.0.0.2"
+    assert "`sudo backstay recover --leave cp2`" in answer.decision
+
+
+def test_nobody_is_sent_to_another_host_for_a_member_that_was_on_this_one() -> None:
+    temporary = replace(peer("boot-etcd", ""), host="10.0.0.1")
+    answer = said(facts(**DEAD, stored=DAMAGED, peers=(temporary,), addresses=frozenset({"10.0.0.1"})))
+    assert answer.next_command == "sudo backstay recover --plan --gone boot-etcd"
+
+
+def test_an_etcd_in_another_network_namespace_is_not_waited_for() -> None:
+    pod = replace(INSTALLATION, manifest=INSTALLATION.found_in)
+    answer = said(facts(installation=pod, live=None, listeners=(), processes=(replace(ETCD, has_other_network=True),)))
+    assert "network namespace" in answer.sentence
+    assert "hostNetwork" in answer.decision
+
+
+def test_without_an_error_the_last_line_of_a_log_shows_how_its_program_has_ended() -> None:
+    log = parse_log("etcd-0", ["==> The cluster cannot be recovered!", "Stopped etcd.service."], restarts=3)
+    assert log.ending == "3 restarts; its last line: ==> The cluster cannot be recovered!"
 
 
 def test_a_missing_image_comes_before_the_recovery_that_needs_it() -> None:

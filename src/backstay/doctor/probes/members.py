@@ -248,7 +248,9 @@ def _ask_peer(member: Member, etcd: Installation, clock: Clock) -> Peer:
             found.id,
         )
         return replace(_peer(member, etcd, ""), listens=True, answer=answer)
-    why = "its client port accepts no connection" if found.url else "it serves only clients on its own host"
+    why = f"its {'client' if found.url else 'peer'} port accepts no connection"
+    if found.status is Status.RUNS and not found.url:
+        why = "it serves only clients on its own host"
     if found.status is Status.RUNS and found.url and accepts(found.url):
         why = "it accepts connections, but does not answer"
     return replace(_peer(member, etcd, why), listens=found.status is Status.RUNS)

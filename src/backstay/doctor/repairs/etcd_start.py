@@ -27,7 +27,10 @@ _CAUSES_DURING_START = (
 
 def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False) -> bool:
     """Whether etcd serves, and no API server is about to start. One that the repair has restarted is awaited in any case."""
-    is_coming = facts.kubelet_runs or (facts.api_server is not None and facts.api_server.is_running)
+    server = facts.api_server
+    is_coming = facts.kubelet_runs or (
+        server is not None and (server.is_running or server.starter is UnitState.CHANGING)
+    )
     if awaits_api_server and why_api_server_fails(facts) and not diagnosis.repair:
         return False
     return facts.serves and not (diagnosis.cause == "api-server-not-ready" and is_coming)

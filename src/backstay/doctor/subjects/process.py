@@ -157,6 +157,11 @@ SOLVED = declare(
     "start etcd; if it exits again, run `sudo backstay doctor` again",
 )
 
+_SHARE_THE_NETWORK = (
+    "let etcd use the network of its host: `hostNetwork: true` in its manifest, and no PrivateNetwork= in its unit. If "
+    "it has that, look at the container runtime"
+)
+
 
 @check("processes", "processes, ports and answers")
 def processes(facts: Facts) -> Iterator[Finding]:
@@ -185,6 +190,9 @@ def processes(facts: Facts) -> Iterator[Finding]:
     elif own and (is_silent or not (listens or facts.serves)):
         why = "it does not answer yet" if listens or etcd.has_own_network else f"does not listen on port {port}"
         found = ETCD_NOT_LISTENING.at(str(etcd), f"process {own[0].pid} runs, but {why}")
+        if own[0].has_other_network and etcd.uses_host_network:
+            evidence = f"process {own[0].pid} runs in another network namespace than this host"
+            found = ETCD_NOT_LISTENING.at(str(etcd), evidence, remedy=_SHARE_THE_NETWORK)
         # Unless the log shows a start that has not finished, a firewall may only keep doctor from a healthy etcd.
         is_proven = not listens or any(map(BEGINS.search, facts.lines))
         yield found if is_proven else replace(found, severity=Severity.WARNING)

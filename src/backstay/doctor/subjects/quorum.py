@@ -14,8 +14,9 @@ from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
 from backstay.doctor.vitals.symptoms import Sign, find_symptoms
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, READ_ONLY, advice, on_host, suggest
+from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, on_host, suggest
 from backstay.etcd.connection_options import Endpoint
+from backstay.host.discovery import Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.host.logs import Log
 from backstay.https.loopback import is_loopback
@@ -282,12 +283,20 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
 
 
 def _role_of_silence(facts: Facts, proof: Finding) -> Role:
-    """A member that runs, but is out of files, accepts no connection. Beside a leader, a silent member blocks no request."""
+    """A member that runs, but is out of files, accepts no connection. Beside a leader, a silent member is only a risk."""
     is_running = proof.severity is Severity.WARNING
     if is_running and any(one.sign is Sign.OPEN_FILES for one in find_symptoms(facts.vitals)):
         return Role.TIMEOUT
     has_leader = facts.live is not None and any(status.leader for _, status in facts.live.statuses)
-    return Role.RISK if has_leader else Role.SYMPTOM
+    return Role.RISK if has_leader and not _is_dialled_by_api_server(facts) else Role.SYMPTOM
+
+
+def _is_dialled_by_api_server(facts: Facts) -> bool:
+    """Whether a silent member is in --etcd-servers. Not every API server gets past such a member."""
+    settings = facts.api_server.settings if facts.api_server is not None else None
+    dialled = set(map(Endpoint.parse, settings.client_urls)) if isinstance(settings, Installation) else set()
+    healths = facts.live.healths if facts.live is not None else ()
+    return any(health.status is None and health.endpoint in dialled for health in healths)
 
 
 @rule(Link.MEMBER, "member-unreachable", MEMBER_UNREACHABLE, role=_role_of_silence)
@@ -321,7 +330,7 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
             listed(hosts),
             recovery.doctor_first(facts),
         )
-        return Decision(task, service.doctor_on(hosts[0], facts))
+        return Decision(task, _look_at(hosts[0], facts))
     if not (hosts := hosts or [peer.host for peer in facts.peers if not peer.listens]):
         return None
     task = advice(
@@ -333,7 +342,13 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
     silent = [peer.name for peer in facts.peers if not peer.listens]
     if facts.serves and len(silent) == 1:
         task = advice("{}, or remove it for good with `sudo backstay recover --leave {}`", task, silent[0])
-    return Decision(task, service.doctor_on(hosts[0], facts))
+    return Decision(task, _look_at(hosts[0], facts))
+
+
+def _look_at(host: str, facts: Facts) -> Command:
+    """A member behind a firewall still reaches a cluster that serves, so doctor on its own host would find nothing."""
+    can_compare = facts.serves and "ssh" not in facts.missing_programs
+    return (recovery.doctor_on_all_hosts(facts) if can_compare else NO_COMMAND) or service.doctor_on(host, facts)
 
 
 def _have_same_data(facts: Facts) -> bool:

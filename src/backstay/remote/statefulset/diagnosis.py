@@ -6,13 +6,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from backstay.doctor.chain import find_cause
+from backstay.doctor.chain import Link, find_cause
 from backstay.doctor.diagnosis import NONE
+from backstay.doctor.link_states import LinkState, State, describe_down
 from backstay.doctor.rules import place_of
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, stalls, tls
 from backstay.doctor.vitals.ailments import Ailment, Cause
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, suggest, suggests
+from backstay.host.logs import parse_log
 from backstay.kube.safe_access import mapping, text
 from backstay.remote.diagnosis import (
     DOWN,
@@ -28,10 +30,10 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.statefulset.connection import Volumes
-from backstay.remote.statefulset.pod_log import read_pod_log
+from backstay.remote.statefulset.pod_log import log_lines, read_pod_log
 from backstay.remote.statefulset.pod_status import conclude_from_status, row_from_status
 from backstay.remote.statefulset.replicas import with_missing_replicas
-from backstay.verdict.state import FIRST_REVISION
+from backstay.verdict.state import FIRST_REVISION, Data
 
 CHECKS = (
     *(
@@ -176,6 +178,8 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
     target = volumes.target
     if row.state == UNKNOWN:
         return row
+    if row.state == DOWN:
+        row = _with_ending(row, volumes)
     if row.cause in _OF_DATA:
         row = replace(row, decision="", next_command=suggest(OWN, "backstay recover {}", target.option))
     elif row.cause == quota.exceeded.cause:
@@ -200,6 +204,24 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
         needs_other_hosts=row.cause in _OF_DATA,
         next_command_by_ssh=row.next_command,
     )
+
+
+def _with_ending(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
+    """A Job sees only that its member is silent. Kubernetes knows how the pod's container has ended, and how often."""
+    statefulset = volumes.statefulset
+    if (pod := statefulset.pod(row.host)) is None:
+        fact = "the pod does not exist"
+    else:
+        restarts = statefulset.status_in(pod).get("restartCount", 0)
+        fact = describe_down(parse_log(row.host, log_lines(statefulset, row.host), restarts=restarts))
+    links = {one.link: one for one in row.links}
+    links[Link.PROCESS] = LinkState(link=Link.PROCESS, state=State.BROKEN, fact=fact)
+    if row.cause == quorum.unreachable.cause:
+        links[Link.MEMBER] = LinkState(link=Link.MEMBER, state=State.UNKNOWN)
+        is_whole = row.seen is not None and row.seen.data is Data.WHOLE
+        intact = ". Its data is intact, so keep its claim" if is_whole else ""
+        row = replace(row, sentence=f"etcd does not answer ({fact}){intact}")
+    return replace(row, links=tuple(links.values()))
 
 
 def _with_look(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
