@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from tests.outages.cases import Injected
 from tests.outages.hosts import Host
@@ -33,6 +33,7 @@ class Administrator:
     outage: Outage
     referee: Referee
     transcript: list[str]
+    _repaired: set[Injected] = field(default_factory=set)
 
     def work(self) -> None:
         """Follow the advice until the outage is over, or the referee ends the case."""
@@ -89,7 +90,7 @@ class Administrator:
 
     def _follow(self, diagnosis: Diagnosis) -> None:
         host, named = self.outage.cluster.host(diagnosis.host), self.referee.named_by(diagnosis)
-        by_hand = [each for each in named if diagnosis.decision and each.fault.by_hand and each in self.referee.unnamed]
+        by_hand = [each for each in named if diagnosis.decision and each.fault.by_hand and each not in self._repaired]
         in_decision = [line for line in re.findall(r"`([^`]+)`", diagnosis.decision) if changes_something(line)]
         lines = [diagnosis.next_line] if changes_something(diagnosis.next_line) else []
         if named and not by_hand and not lines:
@@ -102,6 +103,7 @@ class Administrator:
 
     def _repair(self, injected: Injected) -> None:
         self.transcript.append(f"[{time.strftime('%X')}] by hand: repair {injected}\n")
+        self._repaired.add(injected)
         assert injected.fault.by_hand is not None
         injected.fault.by_hand(self.outage.victims[injected])
 

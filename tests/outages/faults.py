@@ -323,7 +323,7 @@ FAULTS = {
         hosts=_NOT_FIRST,
     ),
     "data-emptied": Fault(
-        causes=("cluster-emptied", "two-clusters", "data-apart", "database-behind"),
+        causes=("cluster-emptied", "two-clusters", "data-apart", "database-damaged"),
         smallest=Repair.JOIN,
         parts=_DATA_PARTS,
         while_stopped=_shell(f"rm -r {DATA}/member"),
