@@ -57,6 +57,8 @@ class Administrator:
         while True:
             asked.append(host)
             diagnosis = self._diagnose(host, "sudo backstay doctor")
+            if diagnosis.next_line.startswith("backstay doctor --hosts"):
+                return self._diagnose(host, diagnosis.next_line)
             elsewhere = _ELSEWHERE.fullmatch(diagnosis.next_line)
             others = [one for one in cluster.hosts if elsewhere and elsewhere[1] in (one.name, one.machine.address)]
             if diagnosis.cause == "none":
@@ -81,6 +83,7 @@ class Administrator:
         printed = re.search(r"^NEXT: +(.*)", screen, re.MULTILINE)
         return Diagnosis(
             host=host.name,
+            is_of_all_hosts="--hosts" in line,
             cause=shown["cause"],
             sentence=shown["sentence"],
             decision=shown["decision"] or "",

@@ -25,6 +25,7 @@ class Diagnosis:
     """One screen of `doctor`, on `host`."""
 
     host: str
+    is_of_all_hosts: bool
     cause: str
     sentence: str
     decision: str
@@ -107,7 +108,7 @@ class Referee:
 
     def _names(self, diagnosis: Diagnosis, injected: Injected) -> bool:
         fault, words = injected.fault, " ".join(diagnosis.screen[diagnosis.screen.find("CAUSE:") :].split())
-        is_there = not self._case.types_hosts and diagnosis.host == injected.host
+        is_there = not diagnosis.is_of_all_hosts and diagnosis.host == injected.host
         has_host = (
             is_there
             or fault.is_of_cluster
