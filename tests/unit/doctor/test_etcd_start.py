@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from backstay.doctor.facts import Facts
-from backstay.doctor.repairs.etcd_start import has_start_failed
+from backstay.doctor.repairs.etcd_start import has_start_failed, is_up
 from backstay.doctor.repairs.executor import Executor
 from backstay.doctor.repairs.steps import Repair
 from backstay.errors.unknown import Unknown
@@ -60,3 +60,9 @@ def test_the_wait_ends_with_the_lasting_answer_of_the_api_server(answers: list[i
     last, _ = Executor(machine, lambda: next(examinations), SilentProgress())._wait_for_etcd(journal)
     assert last.api_server == api_server(ready=answers[-1])
     assert machine.clock.seconds <= most_seconds
+
+
+def test_an_api_server_that_needs_a_repair_of_its_own_is_not_awaited() -> None:
+    unready = facts(api_server=api_server(ready=500))
+    assert not is_up(unready, said(unready))
+    assert is_up(unready, replace(said(unready), repair=Repair("correct --etcd-servers", ())))

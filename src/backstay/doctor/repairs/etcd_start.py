@@ -26,14 +26,18 @@ _CAUSES_DURING_START = (
 
 
 def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False) -> bool:
-    """Whether etcd serves, and no API server is about to start. One that the repair has restarted is awaited in any case."""
+    """Whether etcd serves, and no API server is about to start. One that needs another repair is not awaited.
+
+    One that this repair has restarted is awaited even if it does not run.
+    """
     server = facts.api_server
     is_coming = facts.kubelet_runs or (
         server is not None and (server.is_running or server.starter is UnitState.CHANGING)
     )
     if awaits_api_server and why_api_server_fails(facts) and not diagnosis.repair:
         return False
-    return facts.serves and not (diagnosis.cause == "api-server-not-ready" and is_coming)
+    may_get_ready = diagnosis.cause == "api-server-not-ready" and is_coming and not diagnosis.repair
+    return facts.serves and not may_get_ready
 
 
 def has_start_failed(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_served: bool) -> bool:
