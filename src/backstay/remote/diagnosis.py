@@ -383,7 +383,8 @@ def _by_rows(
         return answer(decision=decision, next_command=on_host(first.host, suggest(OWN, "sudo backstay version")))
     if all(row.state == EMPTY for row in rows):
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
-    if needs_data and first.state != UNKNOWN and any(row.needs_other_hosts for row in rows):
+    is_above_etcd = first.fault is not None and first.fault.link < Link.QUORUM  # no recovery repairs that
+    if needs_data and first.state != UNKNOWN and not is_above_etcd and any(row.needs_other_hosts for row in rows):
         if task := _before_recovery(rows, verdict):
             return answer(decision=task)
         return answer(next_command=recover)

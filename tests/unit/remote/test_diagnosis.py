@@ -97,3 +97,20 @@ def test_a_member_that_is_down_is_shown_on_its_own_host_only() -> None:
     rows = (row("cp1", diagnosis.SERVES, "member-unreachable", links=(silent,)), replace(STOPPED, links=(down,)))
     links = diagnosis.ClusterDiagnosis(cause="", sentence="", severity=Severity.ERROR, hosts=rows).links
     assert [(one.hosts, one.fact) for one in links if one.state is State.BROKEN] == [(("cp3",), "down")]
+
+
+def test_the_next_step_belongs_to_the_cause_although_another_member_must_join() -> None:
+    world = World.of((Condition.SERVING, Condition.SERVING, Condition.DAMAGED), Store.FILLED, Backup.NONE)
+    first, second, third = seen_by_hosts(world, reads_sources=False).members
+    flag, damage = Fault(link=Link.API_SERVER, role=Role.CAUSE), Fault(link=Link.MEMBER, role=Role.CAUSE)
+    others = [
+        row("cp2", diagnosis.SERVES, seen=second),
+        row("cp3", diagnosis.DOWN, "database-damaged", damage, seen=third, needs_other_hosts=True),
+    ]
+
+    def next_step(own: diagnosis.HostDiagnosis) -> str:
+        return diagnosis.conclude([own, *others], Command("--hosts cp1,cp2,cp3"), None).next_command
+
+    assert next_step(row("cp1", diagnosis.SERVES, seen=first)) == "backstay recover --hosts cp1,cp2,cp3"
+    wrong_flag = row("cp1", diagnosis.SERVES, "api-server-not-ready", flag, seen=first, repair="correct it")
+    assert next_step(wrong_flag).endswith("--fix --cause api-server-not-ready")
