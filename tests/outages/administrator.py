@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from tests.outages.cases import Injected
 from tests.outages.hosts import Host
 from tests.outages.outage import Outage
-from tests.outages.referee import Diagnosis, Referee
+from tests.outages.referee import OF_A_BUSY_MACHINE, Diagnosis, Referee
 from tests.support.commands.typed_commands import without_note
 from tests.support.incidents.followed_advice import changes_something
 
@@ -22,7 +22,6 @@ _ELSEWHERE = re.compile(r"ssh (\S+) sudo backstay doctor")
 _ASKS_FIRST = re.compile(r"backstay (recover|doctor .*--fix|defragment)[^&]*?(?=\s*(&&|$))")
 _NAME_WANTED = re.compile(r"--cluster-name cp\d")
 _FIRST_CHOICE = re.compile(r"\(1\) `([^`]+)`")
-_OF_A_BUSY_MACHINE = ("checks-unfinished", "process-starved", "slow-disk", "slow-network", "sync-critical")
 _UNFINISHED = "checks-unfinished"
 
 
@@ -44,6 +43,8 @@ class Administrator:
                 if self.referee.is_content():
                     return
                 diagnosis = self._ask_doctor()
+                if self.referee.is_content():
+                    return
             self.referee.check_diagnosis(diagnosis)
             self._follow(diagnosis)
             self.outage.settle(self.referee.unnamed)
@@ -78,7 +79,7 @@ class Administrator:
         for _ in range(3):
             screen, shown = self._type(host, line)
             self.referee.check_command(line, screen)
-            if shown["cause"] not in _OF_A_BUSY_MACHINE and _UNFINISHED not in screen:
+            if shown["cause"] not in OF_A_BUSY_MACHINE and _UNFINISHED not in screen:
                 break
         printed = re.search(r"^NEXT: +(.*)", screen, re.MULTILINE)
         return Diagnosis(

@@ -12,7 +12,16 @@ from tests.outages.faults import Repair
 from tests.outages.outage import Outage
 
 STEPS_PER_FAULT = 3
-_OF_A_START = ("none", "unknown", "api-server-not-ready", "member-unreachable", "quorum-lost", "etcd-not-running")
+OF_A_BUSY_MACHINE = ("checks-unfinished", "process-starved", "slow-disk", "slow-network", "sync-critical")
+_OF_A_START = (
+    *OF_A_BUSY_MACHINE,
+    "none",
+    "unknown",
+    "api-server-not-ready",
+    "member-unreachable",
+    "quorum-lost",
+    "etcd-not-running",
+)
 _ERROR = re.compile(r"^(?:Error: |Traceback |warning: nothing was changed).*", re.MULTILINE)
 
 
