@@ -28,8 +28,8 @@ SKIPPED = ("--skip", "clock,space,releases")
 DOCTOR = ("doctor", "--quiet", "-o", "json", *SKIPPED)
 
 _READS = re.compile(
-    r"backstay (explain|version|status|list|keys|pki show|snapshot (verify|status)|ctl (member list|endpoint)|recover --(look|plan)|"
-    r"hold list|doctor(?!.* --(fix|undo)))"
+    r"backstay (explain|status|list|keys|pki show|snapshot (verify|status)|ctl (member list|endpoint)|recover --(look|plan)|"
+    r"version|hold list|doctor(?!.* --(fix|undo)))"
 )
 _ABOUT_ALL_DATA = re.compile(
     r"\b(each|every|all|other) (host|member)s?\b[^.;]*\b(move|remove|delete|wipe)\b[^.;]*\bdata"
