@@ -46,7 +46,9 @@ def measure_job(cluster: CompactedCluster, job: Callable[[], Cost]) -> Result:
     cluster.compact()
     before = cluster.computed_hashes()
     cost = beside_puts(list(cluster.members.values()), job)
-    return Result(cost, cluster.computed_hashes() - before)
+    hashes = cluster.computed_hashes() - before
+    print(f"{cost.process.seconds:.1f} s, {hashes} hashes, slowest put {cost.slowest_put:.3f} s", file=sys.stderr)
+    return Result(cost, hashes)
 
 
 def measure_round(cluster: CompactedCluster) -> dict[str, Result]:
