@@ -52,10 +52,10 @@ class Host(ABC):
     def boot(self) -> None:
         """Start all services. They run until `opened` is closed."""
         self.systemd = Systemd(self.machine)
+        self.opened.callback(self.machine.destroy)
         for service in self.systemd.services.values():
             service.start(waits=False)
-            self.opened.callback(service.stop)
-        self.opened.callback(self.machine.destroy)  # first, so that no service takes time to stop
+            self.opened.callback(service.stop, kills=True)
 
     def systemctl(self, line: str) -> None:
         screen = self.systemd.systemctl(line.split())

@@ -77,10 +77,12 @@ class Service:
                 return Screen(1, f"Job for {self.name} failed because the control process exited with error code.\n")
         return Screen(0, "")
 
-    def stop(self) -> None:
+    def stop(self, *, kills: bool = False) -> None:
         if (supervisor := self._supervisor) is not None:
             self._is_stopping.set()
             self.end_pause()
+            if kills and (process := self.process) is not None:
+                process.kill()
             supervisor.join()
             self._supervisor = None
 
