@@ -15,7 +15,10 @@ for batch in range(int(sys.argv[1]) // 100):
     puts = [{"request_put": {"key": base64.b64encode(key).decode()}} for key in keys]
     urllib.request.urlopen("http://127.0.0.1:2379/v3/kv/txn", json.dumps({"success": puts}).encode()).read()
 """
-"""With such long keys, etcd needs more memory than a drill expects, so that the kernel has to kill it."""
+"""With such long keys, etcd needs more memory than a drill expects, so that the kernel has to kill it.
+
+The limit must lie between the needs of the backup and of the drill: 140 MiB kill the backup, and with 180 MiB the drill passes.
+"""
 
 
 def set_up(host: Host, keys: int) -> None:
@@ -33,7 +36,7 @@ def set_up(host: Host, keys: int) -> None:
 
 @pytest.mark.parametrize(
     ("keys", "limit", "kills_all", "is_killed"),
-    [(100, "80M", False, False), (40_000, "140M", False, True), (40_000, "140M", True, True)],
+    [(100, "80M", False, False), (40_000, "150M", False, True), (40_000, "150M", True, True)],
     ids=["the drill is not begun", "its etcd is killed", "the whole run is killed, as in a pod"],
 )
 def test_it_keeps_its_backups_and_its_retention_and_says_what_to_do(
