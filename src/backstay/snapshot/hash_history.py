@@ -35,6 +35,8 @@ class LastComparison:
     revision: int
     differs: bool = False
     last_differed: float | None = None
+    cluster_revision: int = 0
+    """The revision of the cluster at `time`. A stored hash is that of an earlier revision."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,10 +65,21 @@ class HashHistory:
         last = self.members.get(hex_id(member))
         return last is None or revision > last.revision
 
-    def with_stored_hashes(self, agreement: Agreement, now: float) -> HashHistory:
-        """Note a comparison of stored hashes. An old agreement is no news: nobody may have compacted for months."""
+    def with_stored_hashes(self, agreement: Agreement, now: float, cluster_revision: int) -> HashHistory:
+        """Note a comparison of stored hashes, made while the cluster is at `cluster_revision`.
+
+        The compactions may have stopped, or lag by days. So an agreement puts off the fresh hash only if it covers all that the
+        cluster had at the last comparison.
+        """
         same = frozenset(member for member in agreement.same if self.is_new(member, agreement.revision))
-        return self.with_fresh_hashes(agreement._replace(same=same), now)
+        members = dict(self.with_fresh_hashes(agreement._replace(same=same), now).members)
+        for member in map(hex_id, same):
+            last = self.members.get(member)
+            if last is not None and agreement.revision < last.cluster_revision:
+                members[member] = replace(members[member], time=last.time, cluster_revision=last.cluster_revision)
+            else:
+                members[member] = replace(members[member], cluster_revision=cluster_revision)
+        return replace(self, members=members)
 
     def with_fresh_hashes(self, agreement: Agreement, now: float) -> HashHistory:
         """Note a comparison of the present data. It counts even at a lower revision, as after a restore."""

@@ -73,25 +73,34 @@ def test_the_compaction_before_the_last_is_the_one_seen_before(seen: list[int], 
 @pytest.mark.parametrize(("hours", "is_due"), [(-1, True), (0, False), (19, False), (23, True)])
 def test_a_member_is_due_once_a_day(hours: int, is_due: bool) -> None:
     assert HashHistory().is_due(ONE, hours * HOUR)
-    assert HashHistory().with_stored_hashes(agreed(5), 0).is_due(ONE, hours * HOUR) == is_due
+    assert HashHistory().with_stored_hashes(agreed(5), 0, 5).is_due(ONE, hours * HOUR) == is_due
 
 
 def test_the_hash_of_an_old_compaction_does_not_put_off_the_next_comparison() -> None:
-    history = HashHistory().with_fresh_hashes(agreed(90), 0).with_stored_hashes(agreed(5), 23 * HOUR)
+    history = HashHistory().with_fresh_hashes(agreed(90), 0).with_stored_hashes(agreed(5), 23 * HOUR, 5)
     assert history.is_due(ONE, 24 * HOUR)
-    assert not history.with_stored_hashes(agreed(91), 23 * HOUR).is_due(ONE, 24 * HOUR)
+    assert not history.with_stored_hashes(agreed(91), 23 * HOUR, 91).is_due(ONE, 24 * HOUR)
+
+
+@pytest.mark.parametrize(("lag_hours", "is_due"), [(1, False), (72, True)])
+def test_compactions_that_lag_by_days_do_not_put_off_the_fresh_hash(lag_hours: int, is_due: bool) -> None:
+    """The cluster makes one revision an hour, and is compacted every hour."""
+    history = HashHistory()
+    for hour in range(100, 124):
+        history = history.with_stored_hashes(agreed(hour - lag_hours), hour * HOUR, hour)
+    assert history.is_due(ONE, 124 * HOUR) == is_due
 
 
 def test_a_member_differs_until_newer_evidence_clears_it() -> None:
-    history = HashHistory().with_fresh_hashes(agreed(90), 0).with_stored_hashes(differed(80), 1)
-    assert history.with_stored_hashes(agreed(70), 2).is_due(ONE, 3)
-    assert not history.with_stored_hashes(agreed(85), 2).is_due(ONE, 3)
+    history = HashHistory().with_fresh_hashes(agreed(90), 0).with_stored_hashes(differed(80), 1, 80)
+    assert history.with_stored_hashes(agreed(70), 2, 70).is_due(ONE, 3)
+    assert not history.with_stored_hashes(agreed(85), 2, 85).is_due(ONE, 3)
     assert not history.with_fresh_hashes(agreed(10), 2).is_due(ONE, 3), "as after a restore"
 
 
 def test_two_commands_keep_each_others_comparisons(tmp_path: Path) -> None:
     backup = HashHistoryFile(tmp_path, CLUSTER)
-    HashHistoryFile(tmp_path, CLUSTER).update(lambda history: history.with_stored_hashes(differed(5), 7))
+    HashHistoryFile(tmp_path, CLUSTER).update(lambda history: history.with_stored_hashes(differed(5), 7, 5))
     backup.update(lambda history: history.with_compaction(9))
     assert read_differences(tmp_path) == {hex_id(ONE): 7}
 

@@ -75,7 +75,7 @@ def compare_members(facts: Facts, state: Path, clock: Clock) -> HashHistory:
         earlier = file.history.compaction_before(compact_revision)
         if earlier is not None:
             agreement = compare_hashes(earlier, hashes_of_earlier_compaction(clients, earlier))
-            file.update(lambda history: history.with_stored_hashes(agreement, facts.now.timestamp()))
+            file.update(lambda history: history.with_stored_hashes(agreement, facts.now.timestamp(), voters[newest][1]))
     return file.history
 
 

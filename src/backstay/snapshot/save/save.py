@@ -238,7 +238,9 @@ def _prove_backup(
     now = clock.now().timestamp()
     stored = StoredCheck(due=source.others)
     if source.others and not is_small:
-        stored = check_stored_hashes(source.hashes, source.others, _compact_revision(path), history, now)
+        stored = check_stored_hashes(
+            source.hashes, source.others, source.revision, _compact_revision(path), history, now
+        )
     asked = replace(source, others=stored.due)
     proof = _prove(path, source=asked, clock=clock, progress=progress, classifies=classifies, asks_source=is_small)
     note_fresh_hashes(source.hashes, proof.comparisons, proof.inspection.current_revision, history, now)

@@ -37,14 +37,19 @@ class StoredCheck(NamedTuple):
 
 
 def check_stored_hashes(
-    sender: HashSource, others: Sequence[HashSource], compact_revision: int, file: HashHistoryFile, now: float
+    sender: HashSource,
+    others: Sequence[HashSource],
+    revision: int,
+    compact_revision: int,
+    file: HashHistoryFile,
+    now: float,
 ) -> StoredCheck:
-    """Compare the `sender` of a snapshot, which has this `compact_revision`, with the `others`. Raises `MEMBERS_DISAGREE`."""
+    """Compare the `sender` of a snapshot, which has these revisions, with the `others`. Raises `MEMBERS_DISAGREE`."""
     confirmed: set[MemberId] = set()
 
-    def compare(revision: int, hashes: Mapping[MemberId, HashKV]) -> None:
-        agreement = compare_hashes(revision, hashes)
-        file.update(lambda history: history.with_stored_hashes(agreement, now))
+    def compare(compacted: int, hashes: Mapping[MemberId, HashKV]) -> None:
+        agreement = compare_hashes(compacted, hashes)
+        file.update(lambda history: history.with_stored_hashes(agreement, now, revision))
         if agreement.different:
             _refuse((sender, *others), sender, agreement, hashes)
         if sender.member_id in agreement.same:
