@@ -22,6 +22,7 @@ from backstay.cluster.certificates.generate import is_issued_by
 SIZE_LIMIT_BYTES = 1 << 20
 AUTHORITY = "certificate authority"
 
+_KEY_FORM = (Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
 _PURPOSES = (("server", ExtendedKeyUsageOID.SERVER_AUTH), ("client", ExtendedKeyUsageOID.CLIENT_AUTH))
 
 
@@ -144,18 +145,20 @@ def with_signed(all_paths: Sequence[CertificatePaths]) -> list[CertificatePaths]
 def _authority_in_use(bundle: Sequence[x509.Certificate], signed: Sequence[Path]) -> x509.Certificate:
     """The authority of a bundle whose dates matter. After a change of the CA, the replaced one often stays in the file.
 
-    For each of the `signed` certificates, that is its issuer with the latest end. Of these, the first to end counts.
+    Each authority on the path of a `signed` certificate is needed, so the first to end counts. A renewed one has the same key as
+    its predecessor, and replaces it.
     """
 
     def end(certificate: x509.Certificate) -> datetime:
         return certificate.not_valid_after_utc
 
-    needed = []
+    chains = []
     for path in signed:
-        with contextlib.suppress(OSError, ValueError):  # also if no authority has signed it; its own check says so
-            chain = x509.load_pem_x509_certificates(_bytes(path))
-            needed.append(max((one for one in bundle if is_trusted(chain, [one])), key=end))
-    return min(needed, key=end) if needed else max(bundle, key=end)
+        with contextlib.suppress(OSError, ValueError):  # its own check says what is wrong with it
+            chains.append(x509.load_pem_x509_certificates(_bytes(path)))
+    vouching = (one for one in sorted(bundle, key=end) if any(is_trusted(chain, [one]) for chain in chains))
+    needed = {one.public_key().public_bytes(*_KEY_FORM): one for one in vouching}
+    return min(needed.values(), key=end) if needed else max(bundle, key=end)
 
 
 def _bytes(path: Path) -> bytes:
@@ -200,8 +203,7 @@ def _key_fits(certificate: x509.Certificate, key: Path | None) -> bool | None:
         private = load_pem_private_key(_bytes(key), password=None)
     except (OSError, ValueError, TypeError):
         return None  # another check reports an unreadable key
-    form = (Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    return private.public_key().public_bytes(*form) == certificate.public_key().public_bytes(*form)
+    return private.public_key().public_bytes(*_KEY_FORM) == certificate.public_key().public_bytes(*_KEY_FORM)
 
 
 def _key_problem(key: Path) -> str:
