@@ -29,6 +29,7 @@ from backstay.formats.membership import Member as StoredMember
 from backstay.formats.wal import Metadata
 from backstay.history.last_backups import LastBackup
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
+from backstay.host.api_server_readiness import is_working
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
 from backstay.host.discovery.identity import is_from_other_etcd
@@ -320,6 +321,8 @@ class Facts:
     masked_unit: Path | None = None
     moved_manifest: Path | None = None
     moved_api_manifest: Path | None = None
+    differing_manifests: Mapping[str, tuple[Path, ...]] = field(default_factory=dict)
+    """By program: its moved manifests, if they have different contents."""
     open_recovery: str = ""
     """The option of `recover` that finishes an unfinished recovery."""
     open_repair: str = ""
@@ -574,9 +577,26 @@ class Facts:
         """Whether etcd has never run here: there is no trace of earlier data. On a Kubernetes host, the data was rather lost."""
         if isinstance(self.backups, Unknown) or isinstance(self.other_stores, Unknown):
             return False
+        return self.kind in _WITHOUT_KUBERNETES and self.has_no_data and not self.has_trace_of_data
+
+    @property
+    def has_trace_of_data(self) -> bool:
+        """Whether something outside etcd's directory shows that its cluster has had data."""
         has_served = isinstance(self.log, Log) and self.log.has_served
-        has_trace = has_served or self.serving_peers or self.own_backups or self.repositories or self.other_stores
-        return self.kind in _WITHOUT_KUBERNETES and self.has_no_data and not has_trace
+        stores = known(self.other_stores)
+        return bool(has_served or self.serving_peers or self.own_backups or self.repositories or stores)
+
+    @property
+    def has_no_log(self) -> bool:
+        """Whether etcd is known to have no write-ahead log. It then begins a new cluster, even beside an old database."""
+        return isinstance(self.stored, StoredFacts) and not self.identity.node_id
+
+    @property
+    def is_api_server_down(self) -> bool:
+        """Whether this host has an API server that does not work. What etcd serves has then not reached the nodes."""
+        if self.api_server is None:
+            return self.moved_api_manifest is not None
+        return not is_working(self.api_server.ready)
 
     @property
     def own_backups(self) -> list[BackupFile]:

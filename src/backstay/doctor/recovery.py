@@ -11,15 +11,13 @@ from typing import assert_never
 
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts, Part, Peer, Refusal, RestoreSource, StoredFacts
-from backstay.doctor.repairs.settings import Draft
 from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
-from backstay.doctor.service import DOCTOR, doctor_on, etcd_log, is_pod_address, restart_steps
+from backstay.doctor.service import DOCTOR, doctor_on, etcd_log, forbid_new_cluster, is_pod_address, restart_steps
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.history.holds import KeptBackup, LossFinding
 from backstay.host import UnitState
-from backstay.host.bootstrap_guard_manifest import EXISTING, STATE, is_guarded
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
@@ -100,12 +98,10 @@ def _begins_recovery(command: Command) -> bool:
 
 
 def _start_kubelet(facts: Facts) -> Advice | None:
-    """The kubelet starts etcd too. That is harmless only if etcd cannot serve: neither an empty cluster, nor its old data."""
-    if facts.has_no_data and not is_guarded(facts.flags) and facts.installation is not None:
-        draft = Draft(facts.root, facts.installation)
-        title = "keep etcd from creating an empty cluster, before the kubelet starts for the recovery"
-        return Repair(title, draft.steps) if draft.change({STATE: EXISTING}) else None
-    if facts.has_no_data or _is_damaged(facts):
+    """The kubelet starts etcd too, which must neither create an empty cluster, nor serve the data of another history."""
+    if (guard := forbid_new_cluster(facts)) is not None:
+        return guard
+    if facts.has_no_log or _is_damaged(facts):
         start = control(facts.services, "start", KUBELET.removesuffix(".service"))
         return fragment("{}", start, note=advice("a recovery needs the kubelet; afterwards, run `{}` again", DOCTOR))
     return None

@@ -25,7 +25,7 @@ from backstay.errors.suggest import (
 )
 from backstay.errors.unknown import Unknown, known
 from backstay.host import UnitState
-from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
+from backstay.host.bootstrap_guard_manifest import EXISTING, STATE, is_guarded
 from backstay.host.control_plane import ETCD, KUBELET
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.logs import Log
@@ -57,7 +57,7 @@ def repair(
         return by_hand(facts, proof)
     # Several members in the settings may be waiting for their first start, unless the cluster has had backups.
     is_first_start = facts.is_new or (etcd.member_count > 1 and not facts.remembered_members)
-    would_bootstrap = facts.has_no_data and not is_first_start and keys_from is None
+    would_bootstrap = facts.has_no_log and not is_first_start and keys_from is None
     draft = Draft(facts.root, etcd)
     is_possible = edit(draft) and (not settings or draft.change(settings))
     is_possible = is_possible and (not would_bootstrap or draft.change({STATE: EXISTING}))
@@ -66,6 +66,30 @@ def repair(
     if not is_possible or not steps or loses_data:
         return by_hand(facts, proof)
     return Repair(title, (*steps, *restart_steps(facts, etcd, steps)), keys_from=keys_from)
+
+
+def forbid_new_cluster(facts: Facts) -> Advice | None:
+    """The step before any that lets the kubelet start an etcd which has lost its log; None if etcd needs no such step.
+
+    That etcd would create an empty cluster, whose API server tells the nodes to end their Pods.
+    """
+    etcd = facts.installation
+    if etcd is None or etcd.manifest is None or facts.server is not None or facts.etcd_processes:
+        return None
+    if not facts.has_no_log or is_guarded(facts.flags):
+        return None
+    draft = Draft(facts.root, etcd)
+    if not draft.change({STATE: EXISTING}):
+        return Decision(f"first add --{STATE}={EXISTING} to {etcd.manifest}, or etcd creates an empty cluster")
+    return Repair("keep etcd from creating an empty cluster, before the kubelet starts it", draft.steps)
+
+
+def choose_manifest(program: str, facts: Facts) -> Decision | None:
+    """The advice if several moved manifests of `program` differ. An old one may name an older release."""
+    if not (paths := facts.differing_manifests.get(program)):
+        return None
+    task = f"several manifests of {program} differ: move the right one back into the kubelet's directory"
+    return Decision(task, suggest(READ_ONLY, "sudo ls -l {}", arguments(paths)))
 
 
 def restart_steps(facts: Facts, etcd: Installation, changes: tuple[Step, ...]) -> tuple[Step, ...]:

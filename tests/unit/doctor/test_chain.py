@@ -154,6 +154,11 @@ def test_without_an_error_the_last_line_of_a_log_shows_how_its_program_has_ended
     assert log.ending == "3 restarts; its last line: ==> The cluster cannot be recovered!"
 
 
+def test_lost_data_comes_before_the_start_of_an_api_server() -> None:
+    server = replace(api_server(ready=None), is_running=False, starter=UnitState.INACTIVE)
+    assert said(replace(TRIGGERS["history-break"](), api_server=server)).cause == "cluster-emptied"
+
+
 def test_a_missing_image_comes_before_the_recovery_that_needs_it() -> None:
     assert said(replace(TRIGGERS["image-missing"](), **DEAD, stored=DAMAGED)).cause == "image-missing"
 

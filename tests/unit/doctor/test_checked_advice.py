@@ -23,10 +23,11 @@ from backstay.testing import Etcd
 from tests.support.hosts.host_layouts import pod
 from tests.support.incidents.doctor_failures import DAMAGED, DEAD
 from tests.support.incidents.doctor_units import EMPTY, host, repaired, said
-from tests.unit.doctor.healthy import facts
+from tests.unit.doctor.healthy import facts, log_of
 
 REFUSAL = Refusal(why="the kubelet does not run", next_step="start the kubelet")
 NO_MEMBER = replace(EMPTY, log_findings=(DIRECTORY_NO_MEMBER.at("/data", "it is empty"),))
+NO_RUNTIME = log_of("kubelet", ["dial unix /run/containerd/containerd.sock: connect: connection refused"])
 STOPPED_KUBELET = {KUBELET: UnitState.INACTIVE}
 UNIT = "[Service]\nExecStart=/usr/bin/etcd --name=cp1 --data-dir=/var/lib/etcd {flags}\n"
 
@@ -42,19 +43,31 @@ def test_the_kubelet_is_started_for_a_recovery_if_etcd_cannot_start_on_its_data(
     assert answer.next_command.startswith("sudo systemctl start kubelet ")
 
 
-def test_the_kubelet_is_not_started_while_etcd_would_create_an_empty_cluster(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("changes", "step"),
+    [
+        pytest.param({"stored": NO_MEMBER}, "sudo systemctl start kubelet ", id="no data"),
+        pytest.param({"stored": DAMAGED}, "sudo systemctl start kubelet ", id="a database without its log"),
+        pytest.param(
+            {"stored": NO_MEMBER, "kubelet_log": NO_RUNTIME}, "sudo systemctl restart containerd ", id="runtime"
+        ),
+    ],
+)
+def test_the_kubelet_is_not_started_while_etcd_would_create_an_empty_cluster(
+    changes: dict[str, object], step: str, tmp_path: Path
+) -> None:
     manifest = tmp_path / "etc/kubernetes/manifests/etcd.yaml"
     manifest.parent.mkdir(parents=True)
     manifest.write_text(pod("etcd", ["etcd", "--name=cp1", "--data-dir=/data"], {"/data": "/data"}))
 
     def emptied() -> Facts:
         found = discover(tmp_path)
-        lost = facts(**DEAD, root=tmp_path, discovery=found, installation=found.chosen, stored=NO_MEMBER)
+        lost = facts(**DEAD, root=tmp_path, discovery=found, installation=found.chosen, **changes)
         return replace(lost, refusal=REFUSAL, units=STOPPED_KUBELET)
 
     repaired(emptied())
     assert "--initial-cluster-state=existing" in manifest.read_text()
-    assert said(emptied()).next_command.startswith("sudo systemctl start kubelet ")
+    assert said(emptied()).next_command.startswith(step)
 
 
 def test_doctor_gets_the_refusal_from_recover_itself(tmp_path: Path) -> None:

@@ -120,6 +120,10 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
     has_static_pods = facts.server is None and facts.discovery is not None and bool(facts.discovery.static_pods)
     has_static_pods &= facts.is_pod or not facts.selected_dir or facts.api_server is not None
     directories = [host.path(directory) for directory in _PROGRAM_DIRECTORIES]
+    moved = {
+        program: _moved_manifests(host, facts.discovery, program) if facts.discovery and is_missed else ()
+        for program, is_missed in ((ETCD, not facts.serves), (API_SERVER, facts.lacks_api_server))
+    }
     facts = replace(
         facts,
         machine=os.uname().machine,
@@ -128,10 +132,9 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         open_recovery=recovery,
         open_repair=repair_journal.open_title(host, clock, facts.selected_dir),
         masked_unit=masked_unit(host),
-        moved_manifest=_moved_manifest(host, facts.discovery, ETCD) if facts.discovery and not facts.serves else None,
-        moved_api_manifest=_moved_manifest(host, facts.discovery, API_SERVER)
-        if facts.discovery and facts.lacks_api_server
-        else None,
+        moved_manifest=next(iter(moved[ETCD]), None),
+        moved_api_manifest=next(iter(moved[API_SERVER]), None),
+        differing_manifests={program: paths for program, paths in moved.items() if len(paths) > 1},
         certificates=certificates_of(facts),
         expired_kubelet_certificate=expired_certificate(HostFiles(host.root), facts.now) if has_static_pods else None,
     )
@@ -284,8 +287,12 @@ def _last_change(etcd: Installation, data_dir: Path) -> datetime | None:
     return datetime.fromtimestamp(max(times), UTC) if times else None
 
 
-def _moved_manifest(host: Host, found: EtcdHost, program: str) -> Path | None:
-    """A manifest that somebody has moved away. A file of another user does not count: the kubelet would run it as root."""
+def _moved_manifests(host: Host, found: EtcdHost, program: str) -> tuple[Path, ...]:
+    """The manifests that somebody has moved away, one for each content.
+
+    A file of another user does not count: the kubelet would run it as root.
+    """
+    by_content: dict[str, Path] = {}
     for directory in dict.fromkeys([found.manifests.parent, *map(host.path, _USUAL_PLACES_OF_MANIFESTS)]):
         if is_below(directory, host.silent_mounts()):
             continue
@@ -294,9 +301,10 @@ def _moved_manifest(host: Host, found: EtcdHost, program: str) -> Path | None:
             for path in (path for path in paths if not is_below(path, host.silent_mounts())):
                 with contextlib.suppress(OSError, ValueError):
                     is_candidate = path.parent != found.manifests and path.lstat().st_uid in (0, os.geteuid())
-                    if is_candidate and program in read_pod(HostFiles(Path("/")).read(str(path.absolute()))).programs:
-                        return path
-    return None
+                    text = HostFiles(Path("/")).read(str(path.absolute())) if is_candidate else ""
+                    if text and program in read_pod(text).programs:
+                        by_content.setdefault(text, path)
+    return tuple(by_content.values())
 
 
 def _has_other_cgroup_driver(host: Host) -> bool:

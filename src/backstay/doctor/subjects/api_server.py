@@ -17,7 +17,7 @@ from backstay.doctor.repairs.steps import Repair, RestartPod, RestartUnit, Write
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import READ_ONLY, advice, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
 from backstay.host.api_server_readiness import is_working
@@ -27,6 +27,7 @@ from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import host_of, port_of
 from backstay.host.service_commands import control, show_log
 from backstay.recover.host.admin_kubeconfig import ADMIN_CONF
+from backstay.verdict.state import FIRST_REVISION
 
 API_SERVER_NOT_READY = declare(
     "api-server-not-ready",
@@ -147,6 +148,11 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     if facts.moved_api_manifest is None or target.exists():
         return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", target.parent))
     moved = facts.moved_api_manifest
+    if (choice := service.choose_manifest(API_SERVER, facts)) is not None:
+        return choice
+    if facts.revision == FIRST_REVISION:
+        task = f"etcd is empty, so an API server would tell the nodes to end their Pods. Restore it before you move {moved} back"
+        return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
     copy = WriteFile.of(f"write a copy of {moved}", target, moved.read_text(encoding="utf-8"), 0o600)
     return Repair("put the API server's manifest back", (copy, RestartPod(API_SERVER, target, is_changed=True)))
 

@@ -232,6 +232,12 @@ def _unmounted_store(facts: Facts) -> OtherStore | None:
     return next((other for other in known(facts.other_stores) if other.directory == facts.data_dir), None)
 
 
+def _role_of_other_directory(facts: Facts, proof: Finding) -> Role:
+    """A cluster that serves is not broken because of a directory beside it. But no API server may start on an empty etcd."""
+    is_empty = facts.revision == FIRST_REVISION
+    return Role.RISK if facts.serves and not (is_empty and facts.is_api_server_down) else Role.CAUSE
+
+
 def _is_own(other: OtherStore, facts: Facts) -> bool:
     etcd = facts.installation
     marks = {etcd.name, *(urls_of(etcd.flags, ADVERTISED) or [DEFAULT_PEER_URL])} if etcd is not None else set()
@@ -322,7 +328,7 @@ def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
     Link.PROCESS,
     "wrong-directory",
     DATA_ELSEWHERE,
-    role=lambda facts, proof: Role.RISK if facts.serves else Role.CAUSE,
+    role=_role_of_other_directory,
     explains=(*DAMAGE, DATA_UNMOUNTED, DIRECTORY_NO_MEMBER),
 )
 def elsewhere(facts: Facts, proof: Finding) -> Advice:

@@ -123,6 +123,8 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
             "correct the error in the manifest; then the kubelet starts etcd",
             suggest(READ_ONLY, "sudo cat -nT {}", unread.subject),
         )
+    if (choice := service.choose_manifest(ETCD, facts)) is not None:
+        return choice
     if (moved := facts.moved_manifest) is None:
         if isinstance(facts.stored, Unknown):
             return facts.stored
@@ -162,12 +164,17 @@ def _without_manifest_and_data(facts: Facts) -> Decision:
     if facts.serving_peers:
         return Decision(advice("the other members have all data, so {}", join))
     task = advice(
-        "if the cluster has other control planes, {}. Only if this is the only one, run `{}`, which starts an empty etcd; "
-        "doctor then shows the way back to your data",
+        "if the cluster has other control planes, {}. Only if this is the only one, run `{}`, and then doctor again. The "
+        "kubelet must stay stopped until then, or etcd creates an empty cluster",
         join,
-        _WRITE_MANIFEST,
+        suggest(ROUTINE, "sudo systemctl stop kubelet && {}", _WRITE_MANIFEST),
     )
     return Decision(task)
+
+
+def _guard_of_lost_data(facts: Facts) -> Advice | None:
+    """Without a trace of earlier data, `kubeadm init` may be waiting for etcd's first start."""
+    return service.forbid_new_cluster(facts) if facts.has_trace_of_data or facts.revision else None
 
 
 def _move_copies(facts: Facts, proof: Finding) -> Advice:
@@ -185,6 +192,8 @@ manifest_copy = rule(Link.PROCESS, "manifest-copy", MANIFEST_COPY, role=Role.RIS
 @rule(Link.PROCESS, "kubelet-fails", KUBELET_FAILS, explains=(POD_NOT_STARTED,))
 def fails(facts: Facts, proof: Finding) -> Advice:
     """Restart a runtime that does not answer. The kubelet's own settings are not backstay's to change."""
+    if (guard := _guard_of_lost_data(facts)) is not None:
+        return guard
     is_down = "connect" in proof.evidence.lower()
     if runtime := next((name for word, name in _RUNTIMES.items() if is_down and word in proof.evidence), ""):
         return fragment(
@@ -196,6 +205,8 @@ def fails(facts: Facts, proof: Finding) -> Advice:
 @rule(Link.PROCESS, "image-missing", IMAGE_MISSING, explains=(POD_NOT_STARTED,))
 def image_missing(facts: Facts, proof: Finding) -> Advice:
     """Download the image. If that fails, the error shows why the kubelet cannot."""
+    if (guard := _guard_of_lost_data(facts)) is not None:
+        return guard
     if isinstance(state := facts.images, ImageState) and state.missing:
         full = "; free space on its disk first, or the kubelet deletes it again" if state.is_collecting else ""
         return fragment(

@@ -354,13 +354,18 @@ def _outdated_address(facts: Facts) -> SetPeerUrls | None:
     return SetPeerUrls(own_id, own.peer_urls, tuple(told)) if own is not None and is_outdated else None
 
 
+def _role_of_break(facts: Facts, proof: Finding) -> Role:
+    """An API server that starts on lost data tells the nodes to end their Pods, so the data comes first."""
+    return Role.CAUSE if facts.serves and facts.is_api_server_down else Role.RISK
+
+
 def _by_verdict(facts: Facts, proof: Finding) -> Advice:
     return recovery.restore(facts)
 
 
 two_clusters = rule(Link.MEMBER, "two-clusters", TWO_CLUSTERS)(_by_verdict)
 emptied = rule(Link.MEMBER, "cluster-emptied", CLUSTER_EMPTIED)(_by_verdict)
-history_break = rule(Link.MEMBER, "cluster-emptied", HISTORY_BREAK, role=Role.RISK)(_by_verdict)
+history_break = rule(Link.MEMBER, "cluster-emptied", HISTORY_BREAK, role=_role_of_break)(_by_verdict)
 ahead = rule(Link.MEMBER, "data-apart", MEMBER_AHEAD, explains=(CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS))(
     _by_verdict
 )
