@@ -79,7 +79,7 @@ def find_cause(faults: Iterable[F]) -> F | None:
 
 def _explains(lower: Fault, upper: Fault) -> bool:
     if lower.link is upper.link:
-        return False
+        return lower.role is Role.CAUSE and upper.role is not Role.CAUSE
     if upper.role is not Role.CAUSE:
         return True
     if lower.role is Role.TIMEOUT:  # a missed deadline is no measurement

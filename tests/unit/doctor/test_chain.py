@@ -57,6 +57,11 @@ def test_a_symptom_never_beats_a_deeper_broken_link() -> None:
     assert all(find_cause([upper, lower]) is lower for upper, lower in pairs((Role.SYMPTOM, Role.TIMEOUT), BREAKING))
 
 
+def test_within_a_link_a_cause_beats_a_symptom_of_any_rank() -> None:
+    cause = Fault(link=Link.MEMBER, role=Role.CAUSE, rank=1, host="etcd-0")
+    assert find_cause([Fault(link=Link.MEMBER, role=Role.SYMPTOM, host="etcd-2"), cause]) is cause
+
+
 def test_a_dead_process_explains_the_api_server_but_neither_damaged_data_nor_a_lost_quorum() -> None:
     dead = Fault(link=Link.PROCESS, role=Role.SYMPTOM)
     explained = [link for link in Link if find_cause([Fault(link=link, role=Role.CAUSE, rank=-1), dead]) is dead]
