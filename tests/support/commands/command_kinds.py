@@ -48,8 +48,8 @@ _DOCUMENTED = (
     r"kubectl (apply|delete node|replace -f -|label namespace .* pod-security.kubernetes.io/enforce=)",
     # Helm: returning to a revision, which it records as a new one
     r"helm rollback",
-    # kubeadm: managing certificates, the phases of `init`, and pulling its images
-    r"kubeadm (certs renew|init phase|config images pull)",
+    # kubeadm: managing certificates, the phases of `init` and `join`, and pulling its images
+    r"kubeadm (certs renew|init phase|join phase|config images pull)",
     # k3s and RKE2, restoring a snapshot: without the line `server:`, and without the old `db` on the other servers
     r"(k3s|rke2|\{\}) (server --cluster-reset|certificate rotate)|rke2-killall.sh",
     r"sed (-E )?-i .*# before the reset: ",
