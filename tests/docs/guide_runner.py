@@ -31,6 +31,7 @@ SERVED = "address"
 """In this file below its root a scene names the address of what it serves; a page says `USUAL_ADDRESS`."""
 USUAL_ADDRESS = "127.0.0.1:2379"
 _NUMBERS = re.compile(r"\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
+_LINK = re.compile(r"^ {7}(?=(?:kubectl|API server|quorum|member|etcd|host)  )", re.MULTILINE)
 _WRAPPED = re.compile(r"^[A-Z ]{3,5}: .*(?:\n {7}\S.*)+", re.MULTILINE)
 _DATES = re.compile(rf"\b\d\d? (?:{'|'.join(MONTHS)})\b(?: \d{{4}}\b)?")
 _AROUND = "',;"
@@ -149,6 +150,7 @@ def _calls(text: str) -> Iterator[Call]:
 
 def _unwrapped(text: str) -> list[str]:
     """The lines of `text`. Where doctor breaks a line depends on the length of paths and numbers, so it does not count."""
+    text = _LINK.sub("", text)  # a link of the chain is a line of its own
     return _WRAPPED.sub(lambda found: " ".join(found[0].split()), text).splitlines()
 
 
