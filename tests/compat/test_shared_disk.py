@@ -84,7 +84,7 @@ def test_a_filling_disk_gets_its_backups_and_says_what_has_yielded(tmp_path: Pat
         (host.disk / "kubelet/config.yaml").write_text("evictionHard:\n  nodefs.available: 190Mi\n")
         host.set_memory(is_plentiful=False)
         said = host.say("run --now", WARNINGS)
-        assert "no drill" in said and "the kubelet evicts pods" in said
+        assert "no drill" in said and "the kubelet evicts pods" in said, said
 
         assert "the kubelet evicts pods below" in host.say("doctor --only space -o json", WARNINGS)
 

@@ -68,13 +68,17 @@ def grant_room(target: Path | int, size: int, *, can_wait: bool = False) -> None
     """
     if _repairs or size <= 0:
         return
+    _grant_disk(target, size, can_wait=can_wait)
+    _grant_memory(target, size, can_wait=can_wait)
+
+
+def _grant_disk(target: Path | int, size: int, *, can_wait: bool) -> None:
     try:
         disk = os.statvfs(target)
     except OSError:
         return  # writing will report the problem
     total = disk.f_blocks * disk.f_frsize
     free = disk.f_bavail * disk.f_frsize
-    _grant_memory(target, size, can_wait=can_wait)
     if not total:
         return
     figures = f"{size_text(size)} are needed, {size_text(free)} are free"
