@@ -83,7 +83,8 @@ def _signs(etcd: Installation, host: Host) -> Iterator[tuple[Path, Obstacle]]:
             "stop etcd, mount the disk, and start etcd: the data may be intact. If that disk is lost, remove its line "
             "from /etc/fstab or its mount unit"
         )
-        yield point, Obstacle("its disk is not mounted", mount)
+        why = "its disk is not mounted, although /etc/fstab or a mount unit names a disk for this directory"
+        yield point, Obstacle(why, mount)
     if has_operating_system(data_dir):
         yield data_dir, Obstacle("a disk with an operating system is mounted in its place", "mount etcd's disk instead")
     if log := newer_log(data_dir, etcd.wal_dir, host.silent_mounts()):
