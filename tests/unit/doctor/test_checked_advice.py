@@ -112,8 +112,9 @@ def test_recover_stops_at_each_sign_of_intact_data(code: str, tmp_path: Path) ->
     gather_host(None, LocalHost(tmp_path), SystemClock(), shall_start=False)
     damage, words = INTACT_DATA[code]
     damage(tmp_path)
-    with pytest.raises(errors.InstallationUnclear, match=words):
+    with pytest.raises(errors.InstallationUnclear) as refused:
         gather_host(None, LocalHost(tmp_path), SystemClock())
+    assert words in refused.value.why
 
 
 def test_no_rule_says_do_not_restore_without_a_refusal_of_recover() -> None:

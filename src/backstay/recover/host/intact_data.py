@@ -42,8 +42,9 @@ def refuse_intact_data(etcd: Installation, host: Host) -> None:
     """Raise `INSTALLATION_UNCLEAR` at the first sign."""
     for where, (why, remedy) in _signs(etcd, host):
         raise errors.INSTALLATION_UNCLEAR.error(
-            f"the state of etcd's data is unknown, because {why}",
+            "the state of etcd's data is unknown, because it may be intact and only out of etcd's reach",
             where=str(where),
+            why=why,
             next_step=f"{remedy}, or add --skip-preflight",
         )
 
