@@ -22,7 +22,8 @@ _CLIENT_PORT = 2379
 
 def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
     """The row of a pod that no Job has examined. A ready pod is a warning: its etcd may still refuse every write."""
-    statefulset, problem = volumes.statefulset, volumes.hosts.unreachable[name]
+    statefulset = volumes.statefulset
+    problem = volumes.hosts.unreachable[name]
     pod = statefulset.pod(name)
     obstacle = ": ".join(filter(None, (problem.what.removeprefix(f"{name}: "), problem.why)))
     row = HostDiagnosis(
