@@ -101,7 +101,7 @@ def with_processes(facts: Facts, host: Host) -> Facts:
         removed = None if facts.is_data_unmounted else member.removed_file()
     ports = {port_of(etcd.endpoint)} if etcd is not None else set()
     ports |= {port for _, _, port in listening(facts.flags) if not facts.serves}
-    return replace(
+    facts = replace(
         facts,
         processes=processes,
         listeners=listeners,
@@ -110,6 +110,19 @@ def with_processes(facts: Facts, host: Host) -> Facts:
         lock=lock,
         removed_file=removed,
     )
+    return replace(facts, unused_peer_port=_unused_peer_port(facts, host))
+
+
+def _unused_peer_port(facts: Facts, host: Host) -> int | None:
+    """None unless doctor sees etcd's own socket, which it does not if etcd has another network."""
+    if not facts.serves or not facts.serving_peers:
+        return None
+    own = {process.pid for process in facts.etcd_processes}
+    opened = {listener.port for listener in facts.listeners if listener.pid in own}
+    ports = {port for flag, _, port in listening(facts.flags) if flag == "listen-peer-urls"}
+    if not ports or not ports <= opened or any(map(host.connections, ports)):
+        return None
+    return min(ports)
 
 
 def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:

@@ -20,7 +20,7 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host import Listener
-from backstay.host.discovery import HostFiles, InstallationKind, etcd_flags, systemd_unit
+from backstay.host.discovery import HostFiles, Installation, InstallationKind, etcd_flags, systemd_unit
 from backstay.host.discovery.urls import (
     ADVERTISED,
     DEFAULT_PEER_URL,
@@ -164,6 +164,7 @@ def connections(facts: Facts) -> Iterator[Finding]:
         why = "it has no leader, but other members have one"
         yield PEERS_BLOCKED.at(f"member {health.endpoint}", f"{why}: {blocked}" if blocked else why)
     if facts.serves:
+        yield from _unreached(facts, etcd)
         return
     own = urls_of(etcd.flags, ADVERTISED)
     others = [url for name, url in initial_cluster(etcd.flags) if name != etcd.name and url not in own]
@@ -180,6 +181,17 @@ def connections(facts: Facts) -> Iterator[Finding]:
         yield PEER_SCHEME.at(
             str(etcd.found_in), f"--{_LISTEN} is {','.join(told)}, but the other members connect to {listed}"
         )
+
+
+def _unreached(facts: Facts, etcd: Installation) -> Iterator[Finding]:
+    """Each member keeps connections to all others. One that they cannot reach still serves, through those that it has opened."""
+    own = facts.own_answer
+    if facts.unused_peer_port is None or own is None:
+        return
+    together = (peer for peer in facts.serving_peers if peer.cluster_id == own.cluster_id and own.member_id in peer.ids)
+    if names := [peer.name for peer in together]:
+        evidence = f"its port {facts.unused_peer_port} has no connection from {' or '.join(names)}"
+        yield PEERS_BLOCKED.at(f"member {etcd.name}", evidence)
 
 
 @check("exposure", "who can reach etcd, and who does")
