@@ -169,6 +169,7 @@ def test_a_drill_that_times_out_blames_no_backup_and_stops_no_deletion(
     slow.chmod(0o755)
     assert host.nights(2, status=3)["maintenance"]["deleted"] == 1
     assert "[drill-aborted]" in host.alerts[0]["text"]
+    assert host.subjects() == ["Backups of etcd could not be tested"]
     host.nights(3, status=3)
     assert host.findings() == {"drill-overdue", "trouble-open"}
     assert "NEXT: check that this host has enough memory" in host.run("status", status=3, text=True)

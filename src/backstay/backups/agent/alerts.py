@@ -21,6 +21,7 @@ from backstay import errors
 from backstay.backups.agent.alert_delivery import send
 from backstay.backups.agent.alert_formats import Message
 from backstay.backups.agent.alert_receivers import Receiver, Service
+from backstay.backups.agent.destination import NO_DRILL
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import Disk, rewrite
@@ -66,6 +67,7 @@ CHECKS = Topic(
     ok_text="On {}, the last verification and the last drill have passed.\n",
 )
 MAINTENANCE = replace(CHECKS, name="BackstayMaintenanceFailed")
+_YIELDED = frozenset(error.kind.code for error in NO_DRILL)
 RETENTION = Topic(
     name="BackstayRetentionFailed",
     failing="Old backups of {} are not deleted as planned",
@@ -262,7 +264,7 @@ class Alarm:
         tries again.
         """
         state = self.last if trouble is None else self.note(trouble, now, sent_elsewhere)
-        topic = _KEYS_GONE if state.present.is_suspicion else self._topic
+        topic = _topic_for(state.present, self._topic)
         if self._receiver is None or _is_left_to_others(state, topic, self._receiver, now):
             return False
         remind_after = timedelta.max if topic is _KEYS_GONE else REMIND_AFTER
@@ -289,6 +291,15 @@ class Alarm:
             **{name: time.isoformat() for name, time in times.items() if time is not None},
         }
         rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
+
+
+def _topic_for(trouble: Trouble, topic: Topic) -> Topic:
+    """`topic`, with a title that claims no more than `trouble` shows."""
+    if trouble.is_suspicion:
+        return _KEYS_GONE
+    if topic in (CHECKS, MAINTENANCE) and {problem.code for problem in trouble.problems} <= _YIELDED:
+        return replace(topic, failing="Backups of {} could not be tested")
+    return topic
 
 
 def _is_left_to_others(state: LastAlert, topic: Topic, receiver: Receiver, now: datetime) -> bool:
