@@ -74,7 +74,9 @@ def _flags_in_files(root: Path) -> dict[str, str]:
         flags.update(_FLAG.findall(re.sub("#.*", "", text)))
     for text in _texts(root, _RANCHER_CONFIGURATIONS):
         arguments = _field_in(text, "kubelet-arg") or _field_in(text, "kubelet-arg+") or []
-        for argument in arguments if isinstance(arguments, list) else [arguments]:
+        if not isinstance(arguments, list):
+            arguments = [arguments]
+        for argument in arguments:
             name, _, value = str(argument).lstrip("-").partition("=")
             flags[name] = value
     return flags

@@ -94,7 +94,8 @@ class LiveSource(Closing):
         matches = selection.matches
         for page in self._pages(selection, revision, _VALUE_PAGE_KEYS if sizes else _PAGE_KEYS, keys_only=not sizes):
             revision = revision or page.header.revision
-            for item in page.items if sizes else self._with_leases(page.items, revision):
+            items = page.items if sizes else self._with_leases(page.items, revision)
+            for item in items:
                 if matches(item.key):
                     size = len(item.value) if sizes else None
                     yield Entry(item.key, item.create_revision, item.mod_revision, item.version, item.lease, size)

@@ -60,7 +60,9 @@ _STARTED = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationK
 
 def ask(options: ConnectionOptions, clock: Clock, check: HealthCheck | None = None) -> LiveFacts:
     """Ask the endpoints, and then the other members that they list, with the same credentials."""
-    options, check, begun = hurried(options), check or _healths, clock.monotonic()
+    options = hurried(options)
+    check = check or _healths
+    begun = clock.monotonic()
     try:
         healths = check(options, clock)
     except BackstayError as problem:  # our own credentials are wrong
@@ -89,7 +91,8 @@ def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
     serving = [(health, status) for health, status in facts.live.statuses if not health.problem] if facts.live else []
     if not serving or facts.options is None:
         return {}
-    options, revision = hurried(facts.options), max(status.header.revision for _, status in serving)
+    options = hurried(facts.options)
+    revision = max(status.header.revision for _, status in serving)
 
     def hash_of(endpoint: Endpoint) -> tuple[str, DataHash | None]:
         with Client(options.only(endpoint), clock=clock) as client:

@@ -175,9 +175,11 @@ class _Connector:
                 f"the pods of {self._set} have no lasting peer URLs of their own",
                 next_step="let --initial-advertise-peer-urls have the name of the pod in its headless Service",
             )
-            connected, unreachable = {}, dict.fromkeys(names, shared) | unreachable
-        for problem in unreachable.values() if self._is_recovery else ():
-            if not connected or not isinstance(problem, errors.HostUnreachable):
+            connected = {}
+            unreachable = dict.fromkeys(names, shared) | unreachable
+        for problem in unreachable.values():
+            is_tolerable = bool(connected) and isinstance(problem, errors.HostUnreachable)
+            if self._is_recovery and not is_tolerable:
                 raise problem
         return Volumes(
             target=self._target,

@@ -100,7 +100,9 @@ class PodControl:
 
     def last_error(self, name: str) -> str:
         """The last error that etcd has logged since `start`; "" if there is none, or if this user may not read the log."""
-        for previous in (False, True) if name in self._started else ():  # the kubelet may just have restarted it
+        if name not in self._started:
+            return ""
+        for previous in (False, True):  # the kubelet may just have restarted it
             log = parse_log(name, log_lines(self._set, name, previous=previous))
             if error := log.error_since(self._started[name]):
                 return error

@@ -102,7 +102,9 @@ class StatefulSet:
         """The claims that only this pod has, by the names of their volumes."""
         names = (text(claim, "metadata", "name") for claim in mappings(self.manifest, "spec", "volumeClaimTemplates"))
         claims = {name: f"{name}-{pod}" for name in names}
-        for volume in mappings(self.template, "spec", "volumes") if self.replicas == 1 else ():
+        if self.replicas != 1:
+            return claims
+        for volume in mappings(self.template, "spec", "volumes"):
             if claim := text(volume, "persistentVolumeClaim", "claimName"):
                 claims.setdefault(volume["name"], claim)
         return claims
