@@ -1,21 +1,27 @@
-"""A real kubeadm node that 0.7.0 has set up: the upgrade, a reboot, and a deletion that only the timer sees."""
+"""A real kubeadm node that 0.8.0 has set up: the upgrade, the archive, a reboot, and deletions that only the timer sees."""
 
 from __future__ import annotations
 
+import base64
 import re
 
+import pytest
+
 import backstay
-from tests.support.kubernetes.real_cluster import Boot, Host, Scenario
+from tests.support.kubernetes.real_cluster import ROOT, Boot, Host, Scenario
 
 README = "README.md"
 GUIDE = "docs/guide/upgrade.md"
+ARCHIVE_GUIDE = "docs/guide/any-moment.md"
+JOBS = "docs/guide/common-jobs.md"
 CONFIGURATION = "/etc/backstay/backstay.toml"
 MAILS = "/var/lib/backstay/mails"
 NO_RUN = "! systemctl list-jobs | grep backstay-etcd"
 RUNS_OF_THIS_BOOT = "journalctl -b -u backstay-etcd -o cat | grep -cE '^(Finished|Failed to start)'"
 
 
-def test_an_upgraded_host_is_quiet_after_a_reboot_and_its_timer_saves_a_deleted_namespace(
+@pytest.mark.timeout(3600)
+def test_an_upgraded_host_keeps_every_change_across_a_reboot_and_brings_deleted_objects_back(
     boot: Boot, scenario: Scenario
 ) -> None:
     (host,) = boot("control-plane", is_busy=True)
@@ -24,18 +30,35 @@ def test_an_upgraded_host_is_quiet_after_a_reboot_and_its_timer_saves_a_deleted_
     create_other_objects(host)
     set_up_with_last_release(host)
     old_backups = list_backups(host)
-    old_timer = host.check("systemctl cat backstay-etcd.timer")
 
     upgrade(host)
     assert backstay.__version__ in host.check("backstay version")
-    assert host.check("systemctl cat backstay-etcd.timer") != old_timer
     assert old_backups < list_backups(host)
+    turn_archive_on(host)
+    backups = list_backups(host)
 
+    before_reboot = change_secret(host, "before the reboot")
     reboot(host)
     assert_quiet(host)
     wait_for_timer(host)
     assert_quiet(host)
 
+    after_reboot = change_secret(host, "after the reboot")
+    host.check("kubectl delete secret word -n production")
+    wait_for_timer(host)
+    compact_history(host)
+    assert list_backups(host) == backups, "a gap in the archive causes an extra backup"
+    history = host.type(JOBS, "sudo backstay kube history secret/token -n shop", token="word", shop="production")
+    assert before_reboot in history.out
+    assert after_reboot in history.out
+    host.check("sudo backstay kube restore secret/word -n production --yes")
+    assert read_secret(host) == "after the reboot"
+    assert_quiet(host)
+
+    assert_that_a_deleted_namespace_comes_back(host, scenario)
+
+
+def assert_that_a_deleted_namespace_comes_back(host: Host, scenario: Scenario) -> None:
     host.check("kubectl create configmap late -n production --from-literal=since=backup")
     with scenario.outage(host):
         host.check("kubectl delete namespace production --timeout 10m")
@@ -61,7 +84,7 @@ def create_other_objects(host: Host) -> None:
 
 def set_up_with_last_release(host: Host) -> None:
     """README's set-up, whose secret keys then leave the host. The next backup is half a day away."""
-    host.check("dpkg --purge backstay; dpkg --install released/backstay_0.7.0_amd64.deb; mkdir -p /mnt/nas")
+    host.check("dpkg --purge backstay; dpkg --install released/backstay_0.8.0_amd64.deb; mkdir -p /mnt/nas")
     options = f"--schedule $(date -d '12 hours' +%H:00) --keep-daily 7 {CONFIGURATION}"
     host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", options)
     host.mail_alerts(CONFIGURATION)
@@ -70,14 +93,33 @@ def set_up_with_last_release(host: Host) -> None:
 
 
 def upgrade(host: Host) -> None:
-    """The steps of the upgrade guide. Only later alerts count."""
-    host.type(GUIDE, "sudo systemctl stop backstay-CLUSTER.timer", CLUSTER="etcd")
-    host.until(NO_RUN)
-    host.check(f": >{MAILS}")
+    """The steps of the upgrade guide, during a run. The package must wait for it, and start the timer again."""
+    host.check(f": >{MAILS}; systemctl start --no-block backstay-etcd")
     host.type("docs/guide/install.md", f"sudo apt install ./backstay_{backstay.__version__}_amd64.deb", "--yes")
-    host.type(GUIDE, "sudo systemctl start backstay-CLUSTER.timer", CLUSTER="etcd")
+    host.check("systemctl is-active backstay-etcd.timer")
+    host.until(NO_RUN)
     host.type(GUIDE, "sudo backstay run --test")
+
+
+def turn_archive_on(host: Host) -> None:
+    (setting,) = re.findall(r"^keep_changes = .*", (ROOT / ARCHIVE_GUIDE).read_text(), re.MULTILINE)
+    host.check(f"sed -i '/^.clusters.etcd.$/a {setting}' {CONFIGURATION}")
     host.type(README, "sudo backstay deploy systemd --start")
+    wait_for_timer(host)
+    assert "Changes are saved" in host.type(README, "sudo backstay status").out
+
+
+def change_secret(host: Host, word: str) -> str:
+    """Returns the words with which `kube history` begins this version."""
+    patch = f'{{"stringData": {{"word": "{word}"}}}}'
+    revision = host.check(
+        f"kubectl patch secret word -n production -p '{patch}' -o jsonpath={{.metadata.resourceVersion}}"
+    )
+    return f"revision {int(revision)} "
+
+
+def read_secret(host: Host) -> str:
+    return base64.b64decode(host.check("kubectl get secret word -n production -o jsonpath={.data.word}")).decode()
 
 
 def reboot(host: Host) -> None:

@@ -1,4 +1,4 @@
-"""Two short lives of an installation (`tests/support/life`). `make soak` has the long ones."""
+"""Three short lives of an installation (`tests/support/life`). `make soak` has the long ones."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ LIVES = {
         setup=Setup(far="bucket", is_encrypted=True), events=("import", "deleted-namespace", "filling-disk")
     ),
     "three-hosts": Plan(setup=Setup(hosts=3, has_passwords=True), events=("destroyed-database",)),
+    "upgraded": Plan(setup=Setup(hosts=3, far="bucket"), events=("upgrade",)),
 }
 
 

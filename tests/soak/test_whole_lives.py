@@ -10,12 +10,14 @@ from pathlib import Path
 import pytest
 
 from tests.support.life.plans import SEEDS, Plan, Setup, draw
-from tests.support.life.promises import RELEASED, live
+from tests.support.life.promises import live
 from tests.support.life.user import BrokenPromise
 from tests.support.samples.released_program import source_of
 
 pytestmark = pytest.mark.timeout(3600)
 
+FAULTY_RELEASE = "a9cc21ad"
+"""The commit of 0.6.0."""
 FAULTS_OF_RELEASE = {
     "overwritten-key": (Setup(is_encrypted=True), "no alert after overwritten-key"),
     "filling-disk": (Setup(), "no alert after filling-disk"),
@@ -35,4 +37,4 @@ def test_backstay_keeps_its_promises_in_a_long_life(seed: int, tmp_path: Path) -
 def test_the_faults_of_an_earlier_release_are_found(event: str, tmp_path: Path) -> None:
     setup, fault = FAULTS_OF_RELEASE[event]
     with pytest.raises(BrokenPromise, match=fault):
-        live(Plan(setup=setup, events=(event,)), tmp_path, source_of(RELEASED, tmp_path / "source"))
+        live(Plan(setup=setup, events=(event,)), tmp_path, source_of(FAULTY_RELEASE, tmp_path / "source"))

@@ -9,6 +9,7 @@ import itertools
 import json
 import ssl
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -83,12 +84,18 @@ class Client:
     def __init__(self, servers: Callable[[], Sequence[ApiServer]], now: Callable[[], datetime]) -> None:
         self._servers, self._now = servers, now
         self._ledger: list[tuple[datetime, tuple[str, str], int]] = []
+        self._seconds: list[float] = []
         self._is_over = threading.Event()
         self._turn = threading.Lock()
 
     @property
     def writes(self) -> int:
         return len(self._ledger)
+
+    @property
+    def recent_seconds(self) -> list[float]:
+        """The times of the writes of about two minutes."""
+        return self._seconds[-120:]
 
     @contextlib.contextmanager
     def writing(self) -> Iterator[None]:
@@ -119,6 +126,8 @@ class Client:
             with self._turn:
                 for server in self._servers():
                     with contextlib.suppress(*FAILURES):
+                        begun = time.monotonic()
                         server.put("office", *name, number)
+                        self._seconds.append(time.monotonic() - begun)
                         self._ledger.append((self._now(), name, number))
                         break

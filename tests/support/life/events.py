@@ -109,6 +109,7 @@ def defragment(life: Installation) -> None:
 
 
 def upgrade(life: Installation) -> None:
+    """The steps of docs/guide/upgrade.md, after which the timer keeps the changes."""
     life.source = "/opt/tested"
     life.user.checks_footprint = True
     for machine in life.cluster.members:
@@ -116,6 +117,9 @@ def upgrade(life: Installation) -> None:
     life.control_archives("restart")
     for machine in life.cluster.members:
         life.user.type("sudo backstay run --test", machine)
+    if not life.setup.has_archive:
+        life.user.add_setting('keep_changes = "7d"')
+    life.deploy()
 
 
 def kill_runs(life: Installation) -> None:

@@ -29,9 +29,9 @@ class Installation:
         self.setup, self.site, self.chance = plan.setup, site, random.Random(plan.seed)
         self.source = "/opt/released" if UPGRADE in plan.events else "/opt/tested"
         self.cluster = Cluster(plan.setup, site)
-        self.user = User(self.cluster, site)
-        self.user.checks_footprint = UPGRADE not in plan.events
         self.client = Client(self.cluster.api_servers, lambda: site.now)
+        self.user = User(self.cluster, site, self.client)
+        self.user.checks_footprint = UPGRADE not in plan.events
         self.near = f"{SHARE}/backups" if plan.setup.hosts > 1 else "/mnt/backups"
         self.far = site.bucket.address if plan.setup.far == "bucket" else f"{NAS}/etcd"
         self.cluster.start()
@@ -69,7 +69,8 @@ class Installation:
             self.cluster.etcdctl(f"snapshot save {OLD_FILES}/etcd-{self.site.now:%Y%m%d-%H%M%S}.db")
             self.site.wait_until("10:00")
 
-    def set_up(self) -> None:
+    def set_up(self, *, is_released: bool) -> None:
+        """With an earlier release, `config init` saves no credentials, so `deploy` needs them again."""
         for machine in self.cluster.members:
             machine.install_backstay(self.source)
         places = [self.near] if self.setup.far == "plain" else [self.near, self.far]
@@ -83,9 +84,7 @@ class Installation:
         self.user.type(f"sudo backstay config init {' '.join(options)} {CONFIGURATION}", with_credentials=True)
         if self.setup.far == "plain":
             self._add_plain_copy()
-        if self.source == "/opt/released":  # its `deploy --hosts` cannot read the kits while they are root's
-            self.user.move_keys_away()
-        self.deploy(with_credentials=self.source == "/opt/released")  # today, `config init` has saved them
+        self.deploy(with_credentials=is_released)
         self.user.move_keys_away()
 
     def _add_plain_copy(self) -> None:

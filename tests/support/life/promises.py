@@ -22,20 +22,22 @@ from tests.support.life.site import Site
 from tests.support.life.user import require
 from tests.support.samples.released_program import ROOT, source_of
 
-RELEASED = "a9cc21ad"
+UPGRADED_FROM = "96b878ad"
+"""The commit of 0.8.0."""
+_TODAY = ROOT / "src"
 
 
-def live(plan: Plan, directory: Path, source: Path = ROOT / "src") -> None:
+def live(plan: Plan, directory: Path, source: Path = _TODAY) -> None:
     """Raise `BrokenPromise` if the backstay in `source` breaks one. Prints the plan, and a script of what was typed and shown."""
     require_machines()
     sources = {"tested": source}
     if UPGRADE in plan.events:
-        sources["released"] = source_of(RELEASED, directory / "released")
+        sources["released"] = source_of(UPGRADED_FROM, directory / "released")
     with contextlib.ExitStack() as opened:
         script = opened.enter_context(_printed_script(plan, directory / "script.txt"))
         life = Installation(plan, Site(directory, sources, script, opened), opened)
         life.run_old_script()
-        life.set_up()
+        life.set_up(is_released=UPGRADE in plan.events or source != _TODAY)
         if UPGRADE not in plan.events:
             life.accept_keys_elsewhere()
         for event in plan.events:

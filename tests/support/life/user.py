@@ -17,7 +17,9 @@ from typing import Any
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from tests.support.commands.typed_commands import without_note
+from tests.support.incidents.busy_machine import are_slow
 from tests.support.incidents.followed_advice import changes_something
+from tests.support.life.client import Client
 from tests.support.life.cluster import ENCRYPTION, PASSWORD, Cluster
 from tests.support.life.footprint import faults_of_files, watched_reserve
 from tests.support.life.machine import CAPTURED, Machine, Screen, read_screen
@@ -36,6 +38,7 @@ _COMMAND = re.compile(
 )
 _NO_ADVICE = re.compile(r"backstay (run|archive)$|recipient test")
 """Screens mention the commands that never end, and `status` always reminds of testing the keys."""
+_SECTION = "[clusters.etcd]\n"
 _SETTING = re.compile(r"`?(keys_elsewhere = true)")
 _KIT = re.compile(r"(?<=--root-key )recovery-\w+\.txt")
 
@@ -50,10 +53,11 @@ def require(condition: object, otherwise: str) -> None:
 
 
 class User:
-    """`credentials` are the variables for the bucket and for etcd."""
+    """`credentials` are the variables for the bucket and for etcd. If `client` is slow, a warning about stalls is right."""
 
-    def __init__(self, cluster: Cluster, site: Site) -> None:
+    def __init__(self, cluster: Cluster, site: Site, client: Client) -> None:
         self._cluster, self._site = cluster, site
+        self._client = client
         self.keeps_keys_elsewhere = False
         self.checks_footprint = True
         self.credentials = dict(site.bucket.environment) if cluster.setup.far == "bucket" else {}
@@ -140,13 +144,13 @@ class User:
         move = "find /etc/backstay -name '*.key' -o -name 'recovery-*.txt' | sudo xargs -r mv -t"
         self.type(f"sudo {move} {SAFE} && sudo chown -R $USER: {SAFE}", machine)
 
-    def edit_configuration(self, old: str, new: str) -> None:
-        """Change backstay.toml on each member."""
-        self._site.tell(f"In {CONFIGURATION}, {old!r} becomes {new!r}")
+    def add_setting(self, line: str) -> None:
+        """Add a line to the cluster's section of backstay.toml, on each member."""
+        self._site.tell(f"{CONFIGURATION} gets {line}")
         for machine in self._cluster.members:
             file = machine.path(CONFIGURATION)
-            assert old in file.read_text()
-            file.write_text(file.read_text().replace(old, new, 1))
+            assert _SECTION in file.read_text()
+            file.write_text(file.read_text().replace(_SECTION, f"{_SECTION}{line}\n"))
 
     def status(self) -> dict[str, Any]:
         """The JSON of `status`, which must end with 0."""
@@ -161,6 +165,8 @@ class User:
         statuses = [(machine, self._look_at_status(machine)) for machine in self._cluster.members]
         doctor = "sudo backstay doctor" if is_alone else f"backstay doctor --hosts {self.hosts}"
         diagnosis = first, self.attempt(f"{doctor} {_SKIPPED}", first)
+        if diagnosis[1].status == WARNINGS and are_slow(self._client.recent_seconds):
+            diagnosis = first, self.attempt(f"{doctor} {_SKIPPED},stalls", first)
         screens = [*statuses, diagnosis] if diagnosis[1].status in (0, WARNINGS) else [diagnosis]
         return [(machine, screen) for machine, screen in screens if screen.status]
 
@@ -186,7 +192,7 @@ class User:
 
     def paste(self, line: str, machine: Machine) -> Screen:
         if _SETTING.fullmatch(line):
-            self.edit_configuration("[clusters.etcd]\n", f"[clusters.etcd]\n{line}\n")
+            self.add_setting(line)
             self.keeps_keys_elsewhere = True
             return Screen(0, "")
         line = _KIT.sub(rf"{SAFE}/\g<0>", line).replace("--root-key KIT", self.root_keys())
