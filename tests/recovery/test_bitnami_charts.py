@@ -16,6 +16,7 @@ from backstay.cli.app import run
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from tests.support.hosts.bitnami_chart import CHART_10, CHARTS_11_12, MILVUS, NEWEST, PASSWORD, BitnamiChart
+from tests.support.incidents.busy_machine import judged
 
 each_variant = pytest.mark.parametrize("pods", [CHART_10, CHARTS_11_12, NEWEST, MILVUS], indirect=True, ids=str)
 
@@ -58,12 +59,13 @@ def test_a_removed_member_comes_back(pods: BitnamiChart) -> None:
     (removed,) = (member.member_id for member in members(pods, 0) if member.name == "etcd-1")
     pods.ask(0, lambda client: client.cluster.remove(removed))
     pods.write("meanwhile")
-    if pods.variant in (CHARTS_11_12, NEWEST):  # these scripts add their member again
-        assert wait_until(lambda: len(members(pods, 0)) == 3, SystemClock(), timeout=300)
-    else:
-        assert pods.run("recover", "--yes")[0] == 0
-    assert_whole(pods, "saved", "later", "meanwhile")
-    diagnosis = pods.run("doctor")[1]
+    with pods.timed_reads():
+        if pods.variant in (CHARTS_11_12, NEWEST):  # these scripts add their member again
+            assert wait_until(lambda: len(members(pods, 0)) == 3, SystemClock(), timeout=300)
+        else:
+            assert pods.run("recover", "--yes")[0] == 0
+        assert_whole(pods, "saved", "later", "meanwhile")
+        diagnosis = judged(pods.run("doctor")[1])
     assert diagnosis["cause"] == "none", diagnosis["sentence"]
 
 

@@ -23,6 +23,7 @@ from tests.support.harness.sampling import also_in_integration
 from tests.support.hosts.three_hosts import Hosts, command
 from tests.support.hosts.ways_in import commands_in
 from tests.support.incidents import causes_of_one
+from tests.support.incidents.busy_machine import judged, timed_reads
 from tests.support.incidents.causes import CAUSES, Cause
 from tests.support.incidents.causes_of_one import OneOfThree, count, stop, write
 from tests.support.incidents.recoveries import save
@@ -62,7 +63,7 @@ def test_a_cause_is_named_and_its_next_command_loses_nothing(cause: Cause, place
         if cause.mends is not None:
             cause.mends(scene)
         elif cause.is_repaired:
-            fixed = scene.doctor(*said["next_command"].split()[3:], "--yes")
+            fixed = scene.fix(*said["next_command"].removeprefix("sudo backstay doctor --fix").split())
             assert (fixed["outcome"]["state"], fixed["cause"]) == ("repaired", "none"), fixed
             assert "has the same" in fixed["outcome"]["proof"]
         else:
@@ -203,14 +204,15 @@ def test_hosts_that_each_restored_a_backup_become_one_cluster_again(later_keys: 
         (correction,) = re.findall(r"on the host of cp1, run `(.*?)`", refusal)
         type_on(cp1, correction)
         assert "peer-url-default" not in {each["code"] for each in _doctor(cp1)["findings"]}
-        for plane in (cp2, cp3):
-            assert _doctor(cp1)["cause"] == "two-clusters"
-            said = _doctor(plane)
-            assert said["cause"] == "two-clusters", said
-            assert "backstay recover --join" in said["decision"]
-            done = type_on(plane, f"backstay recover --join {cp1.endpoint} --cluster-name {plane.name}")
-            assert done.returncode == 0, done.stderr
-        assert [_doctor(plane)["cause"] for plane in apart] == ["none"] * 3
+        with timed_reads(*(plane.client for plane in apart)):
+            for plane in (cp2, cp3):
+                assert _doctor(cp1)["cause"] == "two-clusters"
+                said = _doctor(plane)
+                assert said["cause"] == "two-clusters", said
+                assert "backstay recover --join" in said["decision"]
+                done = type_on(plane, f"backstay recover --join {cp1.endpoint} --cluster-name {plane.name}")
+                assert done.returncode == 0, done.stderr
+            assert [judged(_doctor(plane))["cause"] for plane in apart] == ["none"] * 3
         assert apart.voters() == ["cp1", "cp2", "cp3"]
         assert [count(plane) for plane in apart] == [30 + later_keys] * 3
 
@@ -247,5 +249,6 @@ def test_the_next_release_is_asked_before_the_upgrade(place: Path) -> None:
         scene.stop()
         scene.start(0.1)
         scene.wait_serving()
-        assert scene.doctor("--before-upgrade", "3.6")["cause"] == "none"
+        with timed_reads(scene.plane.client):
+            assert judged(scene.doctor("--before-upgrade", "3.6"))["cause"] == "none"
         assert "minor-skipped" in scene.doctor("--before-upgrade", "3.7")["explains"]

@@ -16,6 +16,7 @@ import pytest
 from tests.support.harness.sampling import also_in_integration
 from tests.support.hosts import supervised_hosts
 from tests.support.hosts.supervised_hosts import Host
+from tests.support.incidents.busy_machine import judged
 from tests.support.incidents.generated_incidents import RELEASES, Incident, Site, staged
 
 
@@ -100,7 +101,7 @@ def assert_that_the_advice_saves_all(site: Site) -> None:
     site.run("snapshot", "save", file)
     source = ("--join", site.others[0].plane.endpoint) if site.others else ("--from", file)
     site.run("recover", *source, "--cluster-name", host.name, "--yes")
-    assert (host.served(30), doctor(host)["cause"]) == (site.acknowledged, "none")
+    assert (host.served(30), judged(doctor(host))["cause"]) == (site.acknowledged, "none")
 
 
 CASES = [

@@ -67,7 +67,7 @@ def killed(scene: Scene, moment: str, *words: str) -> None:
 @pytest.mark.parametrize("moment", also_in_integration(OF_FIX, 1))
 def test_a_killed_repair_is_finished_by_the_next_command(moment: str, scene: Scene, broken: dict[Path, object]) -> None:
     killed(scene, moment, "--fix", "--cause", "certificate-wrong")
-    fixed = scene.doctor("--fix", "--cause", "repair-open", "--yes")
+    fixed = scene.fix("--cause", "repair-open")
     assert (fixed["outcome"]["state"], fixed["cause"], scene.count()) == ("repaired", "none", KEYS)
 
 
@@ -96,14 +96,14 @@ def test_a_killed_repair_can_be_undone(moment: str, scene: Scene, broken: dict[P
 
 @pytest.mark.parametrize("moment", OF_UNDO)
 def test_a_killed_undo_is_finished_by_the_next_command(moment: str, scene: Scene, broken: dict[Path, object]) -> None:
-    assert scene.doctor("--fix", "--cause", "certificate-wrong", "--yes")["cause"] == "none"
+    assert scene.fix("--cause", "certificate-wrong")["cause"] == "none"
     killed(scene, moment, "--undo")
     assert scene.doctor("--fix", "--yes")["outcome"]["state"] == "undone"
     assert scene.files() == broken
 
 
 def test_an_undo_does_not_overwrite_what_somebody_has_changed_since(scene: Scene, broken: dict[Path, object]) -> None:
-    assert scene.doctor("--fix", "--cause", "certificate-wrong", "--yes")["cause"] == "none"
+    assert scene.fix("--cause", "certificate-wrong")["cause"] == "none"
     scene.plane.issue_certificates()
     renewed = scene.files()
     assert "repair-refused" in scene.type("backstay doctor --undo --yes").stderr

@@ -12,7 +12,6 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path
-from statistics import median
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
@@ -27,6 +26,7 @@ from tests.support.harness.sampling import few
 from tests.support.hosts.laptop import Laptop
 from tests.support.hosts.simulated_statefulset import SimulatedStatefulSet
 from tests.support.hosts.three_hosts import command
+from tests.support.incidents.busy_machine import DELAYS, are_slow
 from tests.support.incidents.ill_cluster import LARGE_PREFIX, IllCluster, ill_cluster
 from tests.support.incidents.without_causes import without_causes
 
@@ -134,10 +134,9 @@ def test_ordinary_life_gets_no_warning(tmp_path: Path) -> None:
                 client.maintenance.defragment()
         with cluster.slow_disk("cp2", 0.03):
             said = with_hosts(cluster, "cp1")
-    slowest, usual = max(cluster.write_seconds), median(cluster.write_seconds)
-    if said["cause"] != "none" and (slowest >= 1 or usual >= 0.1):
-        pytest.skip(f"this machine is too busy for a sound etcd: writes took {usual:.2f} s, and up to {slowest:.1f} s")
-    assert (said["cause"], said["unread"]) == ("none", []), said["sentence"]
+    expected = ("none", *DELAYS) if are_slow(cluster.write_seconds) else ("none",)
+    assert said["cause"] in expected, said["sentence"]
+    assert said["unread"] == []
 
 
 def test_the_crashes_of_a_pod_are_read_through_the_api_server(tmp_path: Path) -> None:

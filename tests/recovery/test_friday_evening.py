@@ -23,6 +23,7 @@ from backstay.host.api_server_readiness import readiness
 from tests.support.harness import peers
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane
+from tests.support.incidents.busy_machine import judged, timed_reads
 from tests.support.incidents.full_disk import (
     QUOTA_BYTES,
     backstay,
@@ -46,7 +47,11 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
     peer, root = peers.peer(version), tmp_path / "host"
     backups = root / "backup"
     backups.mkdir(parents=True)
-    with small_disk(root / "var/lib") as is_mounted, control_plane(root, peer, has_quota=not is_mounted) as plane:
+    with (
+        small_disk(root / "var/lib") as is_mounted,
+        control_plane(root, peer, has_quota=not is_mounted) as plane,
+        timed_reads(plane.client),
+    ):
         outgrow_the_first_segment(plane)
         fill(plane, KEYS)
         saved = backstay(plane, "snapshot", "save", f"{backups}/")
@@ -93,7 +98,8 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
             assert informer.objects == {each.key: each.mod_revision for each in kept.items}
         finally:
             informer.close()
-        healthy = json.loads(backstay(plane, "doctor", "-o", "json", "--quiet", "--skip", "clock,space").stdout)
+        said = backstay(plane, "doctor", "-o", "json", "--quiet", "--skip", "clock,space")
+        healthy = judged(json.loads(said.stdout))
         assert healthy["cause"] == "none", healthy
 
 

@@ -14,7 +14,8 @@ from tests.support.hosts.k0s_hosts import Controller, add_namespace, k0s_cluster
 
 pytestmark = [pytest.mark.parametrize("is_real", [False, True], ids=["stand-in", "real"]), pytest.mark.timeout(1800)]
 
-DOCTOR = "backstay doctor --skip clock,releases"
+DOCTOR = "backstay doctor --skip clock,releases,stalls"
+"""These checks judge the machine that runs the tests. No client of the test reaches this etcd, to judge it too."""
 
 
 def back_up_and_write(controllers: Sequence[Controller]) -> None:

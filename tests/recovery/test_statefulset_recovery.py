@@ -27,6 +27,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from tests.support.harness import peers
 from tests.support.hosts.simulated_statefulset import SimulatedStatefulSet
+from tests.support.incidents.busy_machine import judged
 
 KILLS = (
     'etcd-1:steps.stand_by"',
@@ -51,7 +52,12 @@ def pods(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[SimulatedSt
         assert run(["snapshot", "save", str(tmp_path / "backup.db"), "--endpoints", pods.url(0)], {}) == 0
         pods.write("later")
         assert_whole(pods, "saved", "later")
-        yield pods
+        with pods.timed_reads():
+            yield pods
+
+
+def assert_quiet(pods: SimulatedStatefulSet) -> None:
+    assert judged(pods.run("doctor")[1])["cause"] == "none"
 
 
 def assert_whole(pods: SimulatedStatefulSet, *keys: str) -> None:
@@ -257,7 +263,7 @@ def test_doctor_examines_a_host_path_but_no_empty_dir(pods: SimulatedStatefulSet
     pods.spec["template"]["spec"] |= {"nodeName": "worker-1", "volumes": [{"name": "data", "emptyDir": {}}]}
     assert pods.run("doctor")[1]["cause"] == "checks-unfinished"
     pods.spec["template"]["spec"]["volumes"] = [{"name": "data", "hostPath": {"path": "/var/lib/karmada-etcd"}}]
-    assert pods.run("doctor")[1]["cause"] == "none"
+    assert_quiet(pods)
     with pods.crashed():
         damage(pods, 0)
     assert wait_until(lambda: "terminated" in str(pods.pods), SystemClock(), timeout=60)
@@ -341,13 +347,13 @@ def test_no_job_mounts_a_volume_that_selinux_would_relabel(pods: SimulatedStatef
     assert pods.run("doctor")[1]["cause"] == "checks-unfinished", "the running pod is older than the template"
 
     running["securityContext"] = {"seLinuxOptions": {"level": "s0:c3,c4"}}
-    assert pods.run("doctor")[1]["cause"] == "none"
+    assert_quiet(pods)
     (container,) = pods.created_jobs[-1]["spec"]["template"]["spec"]["containers"]
     assert container["securityContext"]["seLinuxOptions"] == {"level": "s0:c3,c4"}
 
     del running["securityContext"]
     pods.others["persistentvolumes"] = {"spec": {"hostPath": {"path": "/volume"}}}
-    assert pods.run("doctor")[1]["cause"] == "none"
+    assert_quiet(pods)
 
 
 @pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)

@@ -30,6 +30,7 @@ from tests.support.hosts.laptop import Laptop
 from tests.support.hosts.simulated_statefulset import SimulatedStatefulSet
 from tests.support.hosts.three_hosts import Hosts, accepts, killed, quickly
 from tests.support.hosts.ways_in import Answer, InPods, Look, OnHost, OverSsh, Way, commands_in
+from tests.support.incidents.busy_machine import timed_reads
 from tests.support.incidents.recoveries import break_database, save
 from tests.support.samples.released_program import ROOT
 
@@ -157,7 +158,8 @@ def hosts(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Hosts]:
                 (plane.manifests / f"{name}.yaml").unlink()
         write(hosts["cp1"], *FIRST)
         hosts.same_everywhere()
-        yield hosts
+        with timed_reads(*(plane.client for plane in hosts)):
+            yield hosts
 
 
 @pytest.fixture
@@ -578,7 +580,7 @@ def assert_no_data_was_replaced(hosts: Hosts) -> None:
 @pytest.fixture
 def pods(tmp_path: Path) -> Iterator[SimulatedStatefulSet]:
     """They have the keys `FIRST`."""
-    with SimulatedStatefulSet(tmp_path, peers.newest()) as pods:
+    with SimulatedStatefulSet(tmp_path, peers.newest()) as pods, pods.timed_reads():
         write_in_pod(pods, 0, *FIRST)
         for index in range(pods.size):
             assert pods.keys(index) == FIRST

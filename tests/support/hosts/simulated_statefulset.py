@@ -17,6 +17,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import IO, Any, Self
 
@@ -28,6 +29,7 @@ from backstay.runtime.wait import wait_until
 from tests.support.commands.terminal import pseudo_terminal
 from tests.support.harness.peers import Peer
 from tests.support.hosts import kubectl_stand_in
+from tests.support.incidents.busy_machine import timed_reads
 
 _PATIENCE_SECONDS = 600
 _INDEX = "metadata.labels['apps.kubernetes.io/pod-index']"
@@ -121,6 +123,9 @@ class SimulatedStatefulSet:
     def client(self, index: int) -> Client:
         options = ConnectionOptions.of([self.url(index)], self.credentials)
         return Client(replace(options, dial_timeout_seconds=2.0))
+
+    def timed_reads(self) -> contextlib.AbstractContextManager[None]:
+        return timed_reads(*(partial(self.client, index) for index in range(self.size)))
 
     def url(self, index: int) -> str:
         return f"{self._network}{index}:23790"

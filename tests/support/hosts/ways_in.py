@@ -19,6 +19,7 @@ from backstay.cli.app import run
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.hosts.laptop import Laptop
 from tests.support.hosts.simulated_statefulset import SimulatedStatefulSet
+from tests.support.incidents.busy_machine import judged
 
 MOST_STEPS = 4
 _SKIPPED = ("--skip", "clock,space,releases")
@@ -66,7 +67,7 @@ class Way(ABC):
     def doctor(self, *words: str) -> Any:
         answer = self.run("doctor", *_SKIPPED, *words)
         assert not answer.code, answer
-        return answer.data
+        return judged(answer.data)
 
     def look(self) -> Look:
         said, plan = self.doctor(), self.run("recover", "--plan")

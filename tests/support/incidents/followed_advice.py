@@ -20,6 +20,7 @@ from backstay.errors.suggest import OWN, READ_ONLY
 from tests.support.commands.command_kinds import kinds_of
 from tests.support.commands.typed_commands import without_note
 from tests.support.hosts.supervised_hosts import Host, Printed, UnitHost
+from tests.support.incidents.busy_machine import judged
 from tests.support.incidents.generated_incidents import Incident, Site, blocked, settle
 
 MOST_STEPS = 4
@@ -97,6 +98,8 @@ class Administrator:
             printed = self._doctor(host)
         self._require(printed.status in (0, 3, 4), f"doctor fails: {printed.err}")
         report: Report = json.loads(printed.out)
+        if not self._incident.faults:
+            report = judged(report)
         line = report["next_command"]
         self.steps.append(
             f"{host.name}: {report['cause']}: {report['sentence']}\n    TO DO: {report.get('decision')}\n    NEXT: {line}"

@@ -31,6 +31,7 @@ from tests.support.hosts.kubelet import DATA, MORTAL, PKI, ControlPlane, Ports
 from tests.support.hosts.service_manager import UNIT
 from tests.support.hosts.supervised_hosts import PREFIX, ContainerHost, Host, PodHost, UnitHost
 from tests.support.hosts.three_hosts import lasting_ports
+from tests.support.incidents.busy_machine import timed_reads
 
 SETUPS: dict[str, type[Host]] = {"pod": PodHost, "unit": UnitHost, "container": ContainerHost}
 RELEASES = ("3.5.35", "3.6.16", "3.7.3")
@@ -461,6 +462,7 @@ def staged(incident: Incident, place: Path) -> Iterator[Site]:
         for host in site.hosts:
             host.start()
         site.subject.wait_serving()
+        opened.enter_context(timed_reads(*(plane.client for plane in planes)))
         site.write()
         HISTORIES[incident.history](site)
         site.write()

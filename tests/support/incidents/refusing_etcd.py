@@ -25,6 +25,7 @@ from backstay.errors import BackstayError
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import PKI, ControlPlane
 from tests.support.hosts.three_hosts import command
+from tests.support.incidents.busy_machine import judged, timed_reads
 from tests.support.incidents.doctor_units import files_of
 from tests.support.incidents.recoveries import fill, save
 
@@ -130,6 +131,11 @@ class Scene:
         assert out, err
         said: dict[str, Any] = json.loads(out)
         return said
+
+    def fix(self, *options: str) -> dict[str, Any]:
+        """The JSON of `doctor --fix --yes`, without a delay that a client has met too."""
+        with timed_reads(self.plane.client):
+            return judged(self.doctor("--fix", *options, "--yes"))
 
     def files(self) -> dict[Path, object]:
         """All that a repair may touch: the bytes, owners and modes of the settings; and the names, owners and modes in the data."""
