@@ -157,6 +157,8 @@ def test_a_drill_without_memory_blames_no_backup_and_stops_no_deletion(
     alert = host.alerts[0]
     assert "more memory" in alert["text"] and ("was killed" in alert["text"]) == (megabytes > 30)
     assert "drill-failed" not in host.findings()
+    assert set(host.subjects()) == {"Backups of etcd could not be tested"}
+    assert "more memory" in host.run("status", status=3, text=True).partition("NEXT:")[2].splitlines()[0]
 
 
 def test_a_drill_that_times_out_blames_no_backup_and_stops_no_deletion(

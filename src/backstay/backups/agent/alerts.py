@@ -21,7 +21,7 @@ from backstay import errors
 from backstay.backups.agent.alert_delivery import send
 from backstay.backups.agent.alert_formats import Message
 from backstay.backups.agent.alert_receivers import Receiver, Service
-from backstay.backups.agent.destination import NO_DRILL
+from backstay.backups.agent.destination import NO_DRILL_CODES
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import Disk, rewrite
@@ -67,7 +67,6 @@ CHECKS = Topic(
     ok_text="On {}, the last verification and the last drill have passed.\n",
 )
 MAINTENANCE = replace(CHECKS, name="BackstayMaintenanceFailed")
-_YIELDED = frozenset(error.kind.code for error in NO_DRILL)
 RETENTION = Topic(
     name="BackstayRetentionFailed",
     failing="Old backups of {} are not deleted as planned",
@@ -297,7 +296,7 @@ def _topic_for(trouble: Trouble, topic: Topic) -> Topic:
     """`topic`, with a title that claims no more than `trouble` shows."""
     if trouble.is_suspicion:
         return _KEYS_GONE
-    if topic in (CHECKS, MAINTENANCE) and {problem.code for problem in trouble.problems} <= _YIELDED:
+    if topic in (CHECKS, MAINTENANCE) and {problem.code for problem in trouble.problems} <= NO_DRILL_CODES:
         return replace(topic, failing="Backups of {} could not be tested")
     return topic
 

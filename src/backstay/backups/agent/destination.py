@@ -129,6 +129,8 @@ class CheckResult:
 
 NO_DRILL = (errors.TargetFull, errors.MemoryExhausted, errors.DrillAborted)
 """The errors with which a drill yields to its host. They say nothing about the backup."""
+NO_DRILL_CODES = frozenset(error.kind.code for error in (*NO_DRILL, errors.Interrupted))
+"""The codes of the troubles that leave a backup untested. A run that the kernel kills counts as interrupted."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from pathlib import PurePath
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.agent.destination import NO_DRILL, POINTS_DISPUTED, CopyState, Verified
+from backstay.backups.agent.destination import NO_DRILL_CODES, POINTS_DISPUTED, CopyState, Verified
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.last_assessments import assessment_findings, describe_newest, divergence_findings
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
@@ -116,7 +116,7 @@ class Cause(NamedTuple):
     host: str = ""
 
 
-_WITHOUT_DRILL = frozenset(Cause(error.kind.code) for error in NO_DRILL)
+_WITHOUT_DRILL = frozenset(map(Cause, NO_DRILL_CODES))
 """These explain why drills are overdue, and say what to do."""
 
 
