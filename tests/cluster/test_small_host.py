@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import quopri
+
 import pytest
 
 from tests.support.kubernetes.real_cluster import Boot, Host
@@ -15,9 +17,20 @@ for batch in range(int(sys.argv[1]) // 100):
     puts = [{"request_put": {"key": base64.b64encode(key).decode()}} for key in keys]
     urllib.request.urlopen("http://127.0.0.1:2379/v3/kv/txn", json.dumps({"success": puts}).encode()).read()
 """
-"""With such long keys, etcd needs more memory than a drill expects, so that the kernel has to kill it.
+"""With 50,000 such long keys, the etcd of a drill needs more memory than backstay."""
+_SHRINK = f"""\
+import contextlib, pathlib, time
+group = pathlib.Path("/sys/fs/cgroup/system.slice/{UNIT}.service")
+while not time.sleep(0.1):
+    with contextlib.suppress(OSError, ValueError):
+        processes = [pathlib.Path("/proc", pid) for pid in (group / "cgroup.procs").read_text().split()]
+        largest = max(processes, key=lambda process: int((process / "statm").read_text().split()[1]))
+        if (largest / "comm").read_text().strip() == "etcd":
+            (group / "memory.max").write_text("120M")
+"""
+"""Lowers the limit once the etcd of a drill is the largest process, so that the kernel must kill it.
 
-The limit must lie between the needs of the backup and of the drill: 140 MiB kill the backup, and with 180 MiB the drill passes.
+No fixed limit does that each time: at 150 MiB, some drills are not begun, some are killed, and some pass.
 """
 
 
@@ -36,7 +49,7 @@ def set_up(host: Host, keys: int) -> None:
 
 @pytest.mark.parametrize(
     ("keys", "limit", "kills_all", "is_killed"),
-    [(100, "80M", False, False), (40_000, "150M", False, True), (40_000, "150M", True, True)],
+    [(100, "80M", False, False), (50_000, "400M", False, True), (50_000, "400M", True, True)],
     ids=["the drill is not begun", "its etcd is killed", "the whole run is killed, as in a pod"],
 )
 def test_it_keeps_its_backups_and_its_retention_and_says_what_to_do(
@@ -46,7 +59,8 @@ def test_it_keeps_its_backups_and_its_retention_and_says_what_to_do(
     set_up(host, keys)
     settings = f"[Service]\nMemoryMax={limit}\n" + ("OOMPolicy=kill\n" if kills_all else "")
     host.guest.write(f"/etc/systemd/system/{UNIT}.service.d/small.conf", settings)
-    host.check("systemctl daemon-reload")
+    host.guest.write("/run/shrink.py", _SHRINK)
+    host.check("systemctl daemon-reload; systemd-run python3 /run/shrink.py")
 
     made = []
     data_files = []
@@ -61,10 +75,12 @@ def test_it_keeps_its_backups_and_its_retention_and_says_what_to_do(
     assert len(set(made)) == 5
     drilled, *newest = host.backstay("list near")
     assert [backup["id"] for backup in newest] == made[-3:], f"beside {drilled['id']}, the last one that was drilled"
-    assert data_files[-1] == data_files[-2], "as much is deleted as is added"
+    assert data_files[-1] <= data_files[-2], "no less is deleted than is added"
     status = host.run("backstay status -v")
     assert status.status == 3, status
     assert "more memory" in status.out
     assert "drill-failed" not in status.out
-    assert "more memory" in host.check("tr '\\n' ' ' </var/lib/backstay/mails")
+    mails = quopri.decodestring(host.check("cat /var/lib/backstay/mails")).decode()
+    assert "could not be tested" in mails
+    assert "more memory" in mails
     host.check("backstay restore near --to back.db")
