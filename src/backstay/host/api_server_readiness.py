@@ -10,7 +10,7 @@ import contextlib
 import math
 import re
 import ssl
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 from pathlib import Path
 
@@ -94,7 +94,18 @@ def readiness(
 def failed_checks(port: int, address: str) -> tuple[str, ...]:
     """The names of the checks that /readyz reports as failed, such as `etcd`; none if it gives no such answer in time."""
     response = _ask(port, address, ANSWER_SECONDS, certificate=None, limit=_REPORT_BYTES)
-    return tuple(_FAILED_CHECK.findall(response.body.decode(errors="replace"))) if response is not None else ()
+    return failed_checks_in(response.body.decode(errors="replace")) if response is not None else ()
+
+
+def failed_checks_in(report: str) -> tuple[str, ...]:
+    """The names of the failed checks in an answer of /readyz."""
+    return tuple(_FAILED_CHECK.findall(report))
+
+
+def describe_answer(status: int, failed: Sequence[str]) -> str:
+    """An answer of /readyz in words, with the first of its `failed` checks."""
+    checks = f": {', '.join(failed[:3])} failed" if failed else ""
+    return f"/readyz answers with HTTP status {status}{checks}"
 
 
 def _ask(port: int, address: str, seconds: float, *, certificate: Path | None, limit: int) -> HttpResponse | None:

@@ -20,7 +20,7 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
-from backstay.host.api_server_readiness import is_working
+from backstay.host.api_server_readiness import describe_answer, is_working
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET
 from backstay.host.discovery import HostFiles, Installation, static_pod, systemd
 from backstay.host.discovery.pod_manifest import read_pod
@@ -65,6 +65,10 @@ _REPAIR_THE_WAY = (
     "repair what serves that address, such as haproxy, kube-vip, a load balancer or a name in the DNS; "
     "if a certificate is refused, renew it. Do not restore a backup"
 )
+_FIND_THE_SERVER = (
+    "run doctor again, because an API server is not ready while etcd stalls. If the answer stays, that address leads to "
+    "another host: run doctor there. Do not restore a backup"
+)
 
 
 @check("api-server", "whether the API server is ready")
@@ -78,7 +82,8 @@ def readiness(facts: Facts) -> Iterator[Finding]:
     elif not is_working(server.ready) or not server.is_running:
         yield API_SERVER_NOT_READY.at("API server", describe(server))
     elif server.why_kubectl_fails:
-        yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=_REPAIR_THE_WAY)
+        task = _FIND_THE_SERVER if _kubectl_reaches_a_server(facts) else _REPAIR_THE_WAY
+        yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=task)
 
 
 def _missing_manifest(facts: Facts) -> Iterator[Finding]:
@@ -104,8 +109,7 @@ def describe(server: ApiServerFacts) -> str:
         return "the API server runs, but does not answer at /readyz"
     if _ETCD_CHECK in server.failed_checks:
         return "its check of etcd fails at /readyz"
-    failed = f": {', '.join(server.failed_checks[:3])} failed" if server.failed_checks else ""
-    return f"/readyz answers with HTTP status {server.ready}{failed}"
+    return describe_answer(server.ready, server.failed_checks)
 
 
 def is_started_in_vain(facts: Facts) -> bool:
@@ -242,6 +246,17 @@ def _only_kubectl_fails(facts: Facts) -> bool:
     return server is not None and is_working(server.ready) and bool(server.why_kubectl_fails)
 
 
+def _kubectl_reaches_a_server(facts: Facts) -> bool:
+    result = facts.api_server.kubectl if facts.api_server is not None else None
+    return result is not None and bool(result.failed_checks)
+
+
+def _summary_of_unreached(facts: Facts) -> str:
+    if _kubectl_reaches_a_server(facts):
+        return "The API server of this host was ready, but the one that has answered kubectl was not"
+    return "The API server is ready, but kubectl does not reach it"
+
+
 def _role_of_unreached(facts: Facts, proof: Finding) -> Role:
     """While etcd stalls, /readyz comes and goes, so doctor's two requests may get different answers."""
     result = facts.api_server.kubectl if facts.api_server is not None else None
@@ -254,7 +269,7 @@ def _role_of_unreached(facts: Facts, proof: Finding) -> Role:
     API_SERVER_NOT_READY,
     role=_role_of_unreached,
     when=_only_kubectl_fails,
-    summary=lambda facts: "The API server is ready, but kubectl does not reach it",
+    summary=_summary_of_unreached,
 )
 def not_reached(facts: Facts, proof: Finding) -> Advice:
     """Repeat the request with kubectl."""

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from backstay.errors import BackstayError
 from backstay.host import Host
-from backstay.host.api_server_readiness import BUSY_SECONDS, is_working
+from backstay.host.api_server_readiness import BUSY_SECONDS, describe_answer, failed_checks_in, is_working
 from backstay.kube.api_server.client import ApiServer
 from backstay.kube.api_server.kubeconfig import read_access
 from backstay.runtime.clock import Clock
@@ -30,6 +30,8 @@ class KubectlResult(NamedTuple):
     address: str
     why: str = ""
     is_refused: bool = False
+    failed_checks: tuple[str, ...] = ()
+    """What /readyz reports as failed. Only an API server names checks, so the address leads to one."""
 
     @property
     def problem(self) -> str:
@@ -47,21 +49,28 @@ def try_kubectl(
         return None
     if access.plugin is not None:  # a login program may wait for a person
         return None
-    why = ""
-    is_refused = False
+    result = KubectlResult(access.server)
     with ApiServer(access, {}, pause=lambda seconds: None) as server:
         server.seconds = seconds
         server.repeats_after_timeout = False
         for _ in poll(clock, timeout=patience, interval=1.0):
-            try:
-                if is_working(status := server.call("GET", "/readyz").status):
-                    return KubectlResult(access.server)
-                why = f"/readyz answers with HTTP status {status}"
-                is_refused = False
-            except BackstayError as problem:
-                why = problem.why or problem.what
-                is_refused = problem.__cause__ is None or isinstance(problem.__cause__, _REFUSALS)
-    return KubectlResult(access.server, why, is_refused)
+            result = _ask(server)
+            if not result.why:
+                break
+    return result
+
+
+def _ask(server: ApiServer) -> KubectlResult:
+    address = server.access.server
+    try:
+        answer = server.call("GET", "/readyz")
+    except BackstayError as problem:
+        is_refused = problem.__cause__ is None or isinstance(problem.__cause__, _REFUSALS)
+        return KubectlResult(address, problem.why or problem.what, is_refused)
+    if is_working(answer.status):
+        return KubectlResult(address)
+    failed = failed_checks_in(answer.text)
+    return KubectlResult(address, describe_answer(answer.status, failed), failed_checks=failed)
 
 
 def why_kubectl_fails(host: Host, clock: Clock, patience: float = 0.0) -> str:
