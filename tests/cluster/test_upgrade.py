@@ -151,7 +151,7 @@ def compact_history(host: Host) -> None:
 
 def assert_quiet(host: Host) -> None:
     """Both commands end with 0. The guest reaches no time server, so the warning about its clock would be right."""
-    diagnosis = host.type(README, "sudo backstay doctor", "--skip clock")
+    diagnosis = host.type_until_quiet(README, "sudo backstay doctor", "--skip clock")
     status = host.type(README, "sudo backstay status")
     assert not re.search("crash|restart", diagnosis.text + status.text, re.IGNORECASE)
     assert host.check(f"cat {MAILS}") == ""

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import backstay
+from tests.support.incidents.busy_machine import are_slow
 from tools.cluster.disks import READY
 from tools.cluster.guest import PATIENCE_SECONDS, Guest, Result
 from tools.cluster.images import PAUSE, REGISTRY
@@ -30,6 +31,10 @@ _SHORT_LIVED = re.compile(
     r"/registry/(events|leases|masterleases|pods|apiextensions|secrets/kube-system/(bootstrap|kubeadm-certs))|compact_rev_key"
 )
 """Keys that Kubernetes deletes and creates by itself, such as the tokens with which hosts have joined."""
+_TIMED_REQUESTS = (
+    "api '/readyz?request=[1-9999]' --rate 3/s --output /dev/null --no-show-error "
+    "--write-out '%{stderr}%{http_code} %{time_total}\\n' 2>&1 | grep '^[0-9]'"
+)
 _SHOP = f"""\
 {{apiVersion: v1, kind: Namespace, metadata: {{name: production}}}}
 ---
@@ -72,6 +77,20 @@ class Host:
         result = self.run(f"{command} {more}".strip())
         assert result.status in status, result
         return result
+
+    def type_until_quiet(self, page: str, command: str, more: str = "") -> Result:
+        """Repeat a `doctor` until it ends with 0. It may complain only while the test's own client has a reason to."""
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while True:
+            client = self.guest.start(_TIMED_REQUESTS)
+            result = self.type(page, command, more, status=(0, 3, 4))
+            self.check("pkill --full '^curl .*readyz.request='")
+            answers = [line.split() for line in client.result(PATIENCE_SECONDS).out.splitlines()]
+            if result.status == 0:
+                return result
+            has_failed = any(status != "200" for status, _ in answers)
+            assert has_failed or are_slow([float(seconds) for _, seconds in answers]), result
+            assert time.monotonic() < deadline, result
 
     def backstay(self, words: str, *, status: tuple[int, ...] = (0,)) -> Any:
         """The JSON of a command."""
