@@ -10,6 +10,7 @@ import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
+from itertools import repeat
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,8 @@ class Site:
 
     def __init__(self, hosts: TimerHosts, etcd: Etcd) -> None:
         self.hosts, self.etcd, self.root = hosts, etcd, hosts.root
+        self.delays: Iterator[int] = repeat(5)
+        """By how many seconds each nightly run starts late."""
         self._wait_until(hour=10)
         for number in range(10):
             self.put(b"/shop/%d" % number, b"value")
@@ -72,6 +75,7 @@ class Site:
         """Returns the id of the last backup in `near`."""
         for _ in range(count):
             self._wait_until(hour=2)
+            self.hosts.wait(seconds=next(self.delays))
             self.put(b"/time", str(self.hosts.now()).encode())
             made = self.json("run --once", status, host)["copies"][0]["point"]
             self._wait_until(hour=10)
@@ -79,7 +83,7 @@ class Site:
 
     def _wait_until(self, hour: int) -> None:
         now = self.hosts.now()
-        self.hosts.wait(seconds=(now.replace(hour=hour, minute=0, second=5) - now).total_seconds() % 86400)
+        self.hosts.wait(seconds=(now.replace(hour=hour, minute=0, second=0) - now).total_seconds() % 86400)
 
     def copies(self, name: str) -> dict[str, str]:
         (backup,) = (one for one in self.json("list") if one["id"] == name)
@@ -276,6 +280,8 @@ def test_the_files_of_a_full_backup_stay_for_those_that_build_on_it_until_the_da
 
 
 def test_the_archive_has_the_value_of_a_deleted_backup_until_the_day_that_was_named(site: Site) -> None:
+    """Each run starts a little earlier than the last. So it just misses each whole day that a rule waits for."""
+    site.delays = iter(range(600, 0, -30))
     site.nights()
     with site.etcd.client() as client:
         client.kv.put(b"/secret", SECRET)

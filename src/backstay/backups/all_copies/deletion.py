@@ -135,6 +135,5 @@ def _remainders(
     for holder, ids in holders.items():
         if ids:
             yield Remainder(holder, ids, place.expected_end(ids, cluster, deleted), is_held=not held.isdisjoint(ids))
-    if archive := place.archived_changes(cluster):
-        end = place.expected_end(archive.after, cluster, deleted)
-        yield Remainder(Holder.ARCHIVE, (), None if end is None else max(end, archive.at_least_until))
+    if archive := place.archived_changes(cluster, deleted):
+        yield Remainder(Holder.ARCHIVE, (), archive.until)

@@ -31,10 +31,9 @@ class Rules(Generic[RetentionRules]):
 
 
 class ArchivedChanges(NamedTuple):
-    """The batches of an archive: the ids of the backups that they follow, and how long the youngest batch stays in any case."""
+    """The batches of an archive. The rules will have deleted them by `until`, which is None if that is unknown."""
 
-    after: Collection[str]
-    at_least_until: datetime
+    until: datetime | None
 
 
 class Place(Protocol):
@@ -86,8 +85,8 @@ class Place(Protocol):
     def built_on(self, copy: BackupCopy) -> Collection[str]:
         """The ids of the later backups that need the data files of `copy`."""
 
-    def archived_changes(self, cluster: str) -> ArchivedChanges | None:
-        """None if the place has no batches of `cluster`."""
+    def archived_changes(self, cluster: str, without: Collection[str]) -> ArchivedChanges | None:
+        """None if the place has no batches of `cluster`. `without` is as for `expected_end`."""
 
     def expected_end(self, ids: Collection[str], cluster: str, without: Collection[str]) -> datetime | None:
         """When the rules will have deleted all these backups, if those in `without` are gone; None if that is unknown."""

@@ -148,7 +148,7 @@ class PlainPlace:
     def built_on(self, copy: BackupCopy) -> Collection[str]:
         return ()
 
-    def archived_changes(self, cluster: str) -> ArchivedChanges | None:
+    def archived_changes(self, cluster: str, without: Collection[str]) -> ArchivedChanges | None:
         return None
 
     def expected_end(self, ids: Collection[str], cluster: str, without: Collection[str]) -> datetime | None:

@@ -184,15 +184,20 @@ class RepositoryPlace:
         later = (other for other in self.catalogue.points if other.is_after(point))
         return [other.id for other in later if other.of_kind(ObjectClass.BASE) == base]
 
-    def archived_changes(self, cluster: str) -> ArchivedChanges | None:
+    def archived_changes(self, cluster: str, without: Collection[str]) -> ArchivedChanges | None:
         lineages = [one.id for one in self.catalogue.lineages if one.head is not None and one.head.cluster == cluster]
         stored = (blob for one in lineages for blob in self.repository.store.list(f"{object_names.RUNS}{one}/"))
         batches = batches_in(stored, self.catalogue.named_runs)
         if not batches:
             return None
         names = filter(None, (object_names.parse_batch(batch.name) for batch in batches))
-        youngest = max(batch.modified for batch in batches)
-        return ArchivedChanges({f"{name.lineage}-{name.root}" for name in names}, youngest + BATCH_AGE + GRACE)
+        backups_end = self.expected_end({f"{name.lineage}-{name.root}" for name in names}, cluster, without)
+        rules = self.rules(cluster)
+        if rules is None or backups_end is None:
+            return ArchivedChanges(until=None)
+        old_enough = max(batch.modified for batch in batches) + BATCH_AGE
+        # A sweep deletes batches only if it finds their backup gone. So that is the run after the one that deletes the backup.
+        return ArchivedChanges(until=rules.next_backup(max(backups_end, old_enough)))
 
     def expected_end(self, ids: Collection[str], cluster: str, without: Collection[str]) -> datetime | None:
         rules = self.rules(cluster)
