@@ -73,7 +73,7 @@ class Service:
             self._supervisor.start()
         if waits:
             eventually(lambda: self.state != "activating" or self.ends > ends, f"the start of {self.name} never ends")
-            if self.state != "active":
+            if self._notifies and self.state != "active":  # any other unit has started, however soon its process ends
                 return Screen(1, f"Job for {self.name} failed because the control process exited with error code.\n")
         return Screen(0, "")
 
@@ -101,6 +101,10 @@ class Service:
             "ExecMainCode": (os.CLD_KILLED if self._last_status < 0 else os.CLD_EXITED) if self.ends else 0,
             "ExecMainStatus": abs(self._last_status),
         }
+
+    @property
+    def _notifies(self) -> bool:
+        return self._last("Type", "simple") == "notify"
 
     def _supervise(self) -> None:
         while True:
@@ -132,7 +136,7 @@ class Service:
 
     def _watch(self, process: subprocess.Popen[bytes], notices: socket.socket) -> bool:
         """Wait until the process ends or must be ended. Returns whether its start has timed out."""
-        is_ready = self._last("Type", "simple") != "notify"
+        is_ready = not self._notifies
         is_patient = self._last("TimeoutStartSec", "") == "infinity"
         deadline = time.monotonic() + _START_SECONDS
         while process.poll() is None and not self._is_stopping.is_set():
