@@ -83,9 +83,11 @@ def cause(app: Application, accident: str, *, is_late: bool) -> None:
         app.cluster.delete(DEFINITION)
     if not is_late:
         return
-    wait_for(lambda: uids.isdisjoint(app.find(word).get("metadata", {}).get("uid") for word in then_gone), "it stays")
     if accident == "definition":
         wait_for(lambda: not app.cluster.find(DEFINITION), "the definition stays")
+        app.delete(PASSWORD)  # the garbage collector can miss the end of an owner whose type ends with it
+    wait_for(lambda: uids.isdisjoint(app.find(word).get("metadata", {}).get("uid") for word in then_gone), "it stays")
+    if accident == "definition":
         by_helm = definition("Database", "databases")
         by_helm["metadata"]["annotations"] = {**KEEP, "example.test/installed": app.namespace}
         app.cluster.create(by_helm)
