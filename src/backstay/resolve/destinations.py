@@ -6,7 +6,7 @@ import math
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
-from dataclasses import field
+from dataclasses import field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -159,6 +159,7 @@ class Wiring:
             others=tuple(map(opener, others)) if entry.requires_copy else (),
             promised=promise.keep,
             documents=self.documents.setdefault(entry.location, {}),
+            retention_before_upgrade=entry.retention(replace(cluster.tier, changes=None)),
         )
 
     def _counts_elsewhere(self, cluster: Cluster, promise: Promised, own: str, since: datetime) -> Iterator[KeyCount]:

@@ -42,10 +42,12 @@ from backstay.backups.create.ledger import RepositoryLedger
 from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.backups.restore.verify import Drill, RepositoryVerification, store_verification, verify
 from backstay.backups.retention.confirmed_marks import confirmed_marks
+from backstay.backups.retention.last_policy import last_policy, remember_policy
 from backstay.backups.retention.object_lock import extend, lock_earlier, lock_merged
 from backstay.backups.retention.other_copies import Opened, held_elsewhere
-from backstay.backups.retention.policy_check import disputed_points, marks_of, overdue_points
+from backstay.backups.retention.policy_check import disputed_points, overdue_points
 from backstay.backups.retention.spare_room import require_spare_room
+from backstay.backups.retention.wrong_marks import WrongMarks, wrong_marks
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
@@ -128,6 +130,8 @@ class RepositoryCopy:
     """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
     expects_drill: bool = False
     """Whether a drill of the new point follows its check. Then the check does not read that point."""
+    retention_before_upgrade: Policy | None = None
+    """`retention` without `keep_changes`. The releases before that setting have not stored the policy that they applied."""
 
     @property
     def cluster(self) -> str:
@@ -245,14 +249,14 @@ class OpenRepositoryCopy:
         """Verify new points, and those with the oldest verification, up to `intact`. Mark old points if this host may maintain."""
         catalogue = read_catalogue(self._repository)
         facts = read_facts(self._repository)
-        wrongly_marked = self._marked_against_policy(catalogue, facts, now)
-        recalled = self._undelete_own_marks(catalogue, wrongly_marked, self._state.signing_key())
+        wrong = self._wrong_marks(catalogue, facts, now)
+        recalled = self._undelete_outdated(catalogue, wrong, self._state.signing_key())
         if recalled:
             catalogue = read_catalogue(self._repository)
         left = self._new_point if self._copy.expects_drill else ""
         verified, new_facts = self._verify_due(catalogue, facts, now, last, but=left)
         facts = (*facts, *new_facts)
-        check = self._check_result(verified, catalogue, wrongly_marked, facts, INTACT, now, last)
+        check = self._check_result(verified, catalogue, wrong.disputed, facts, INTACT, now, last)
         marked = RetentionResult() if left else self._mark_expired(catalogue, facts, self._state.signing_key(), now)
         lock_findings = self._extend_locks(self._points(catalogue), now)
         findings = (*check.findings, *marked.findings, *lock_findings, *lifecycle_findings(self._repository.store))
@@ -358,7 +362,7 @@ class OpenRepositoryCopy:
         copy = self._copy
         remembered = self._state.last_backups(copy.cluster).read()
         upkeep = Upkeep(
-            disputed=len(self._marked_by_others(catalogue, self._marked_against_policy(catalogue, facts, now))),
+            disputed=len(self._wrong_marks(catalogue, facts, now).disputed),
             overdue=len(self._overdue_points(catalogue, facts)),
             is_encrypted=self._repository.is_sealed,
             key_used=self._last_key_use(),
@@ -394,11 +398,11 @@ class OpenRepositoryCopy:
         facts = list(read_facts(self._repository))
         points = self._points(catalogue)
         check = self._verify_with_identity(catalogue, facts, now, rebuild=rebuild, within=within)
-        wrongly_marked = self._marked_against_policy(catalogue, facts, now)
+        wrong = self._wrong_marks(catalogue, facts, now)
         lock_findings = self._extend_locks(points, now)
         self._state.maintainer.settle(self._repository)
         key = self._state.maintaining_key()
-        recalled = self._undelete_own_marks(catalogue, wrongly_marked, key)
+        recalled = self._undelete_outdated(catalogue, wrong, key)
         if recalled:
             catalogue = read_catalogue(self._repository)
         # If every writer may maintain, the agents mark old points.
@@ -454,8 +458,8 @@ class OpenRepositoryCopy:
         chosen = set(due(checked, now, within=within, last_round=_last_round(facts[:-1] if rebuild else facts, level)))
         verified = self._verify(catalogue, [manifest for manifest in points if manifest.id in chosen], Level.AUTHENTIC)
         facts += self._record_verification(verified, level, now)
-        wrongly_marked = self._marked_against_policy(catalogue, facts, now)
-        check = self._check_result(verified, catalogue, wrongly_marked, facts, level, now, None)
+        disputed = self._wrong_marks(catalogue, facts, now).disputed
+        check = self._check_result(verified, catalogue, disputed, facts, level, now, None)
         levels = dict(check.levels)
         for point in rebuilt.points:
             if rank(point.level) >= rank(REBUILT):
@@ -530,13 +534,16 @@ class OpenRepositoryCopy:
         writer = self._repository.trust.writer(key.public)
         return writer is not None and writer.maintains
 
-    def _undelete_own_marks(self, catalogue: Catalogue, wrongly_marked: Sequence[Manifest], key: SigningKey) -> int:
-        """Bring back the points that this host has marked under a shorter policy. Returns their number."""
-        own = marks_of(catalogue, self._state.own_marks())
-        undelete = [point for point in wrongly_marked if point.id in own]
-        if not undelete or not self._may_maintain(key):
+    def _undelete_outdated(self, catalogue: Catalogue, wrong: WrongMarks, key: SigningKey) -> int:
+        """Bring back the points that were marked under a shorter policy. Returns their number.
+
+        From now on, only the present policy explains a new mark. So a host that still has the shorter one is reported.
+        """
+        self._state.remember_marks(wrong.inherited)
+        remember_policy(self._state.directory, self._copy.cluster, self._copy.retention)
+        if not wrong.outdated or not self._may_maintain(key):
             return 0
-        return recall(self._repository, catalogue, undelete, key, clock=self._copy.tools.clock).count
+        return recall(self._repository, catalogue, wrong.outdated, key, clock=self._copy.tools.clock).count
 
     def _mark_expired(
         self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime
@@ -555,12 +562,6 @@ class OpenRepositoryCopy:
             copied=self._ids_held_elsewhere(catalogue),
         )
 
-    def _marked_by_others(self, catalogue: Catalogue, wrongly_marked: Sequence[Manifest]) -> tuple[Manifest, ...]:
-        """Those of the `wrongly_marked` points that somebody else has marked or listed as deleted."""
-        own = marks_of(catalogue, self._state.own_marks())
-        staying = {point.id for point in catalogue.points}
-        return tuple(point for point in wrongly_marked if point.id not in own and point.id not in staying)
-
     def _overdue_points(self, catalogue: Catalogue, facts: Sequence[Fact]) -> Sequence[Manifest]:
         copy = self._copy
         after = OVERDUE_AFTER * REBUILD_EVERY
@@ -568,19 +569,23 @@ class OpenRepositoryCopy:
         copied = self._ids_held_elsewhere(catalogue) if overdue else None
         return [point for point in overdue if copied is None or point.id in copied]
 
-    def _marked_against_policy(
-        self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime
-    ) -> tuple[Manifest, ...]:
-        """The points that are marked or listed as deleted, although the tier keeps them."""
-        return disputed_points(
-            self._repository,
-            catalogue,
-            facts,
-            self._copy.retention,
-            now,
-            cluster=self._copy.cluster,
-            confirmed=confirmed_marks(self._state.host_directory),
-        )
+    def _wrong_marks(self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime) -> WrongMarks:
+        cluster = self._copy.cluster
+        confirmed = confirmed_marks(self._state.host_directory)
+
+        def kept_by(policy: Policy) -> Sequence[Manifest]:
+            return disputed_points(
+                self._repository, catalogue, facts, policy, now, cluster=cluster, confirmed=confirmed
+            )
+
+        return wrong_marks(catalogue, kept_by, self._copy.retention, self._previous_policy(), self._state.own_marks())
+
+    def _previous_policy(self) -> Policy | None:
+        """The policy of this host's last check. None on a host that only looks at the backups."""
+        remembered = last_policy(self._state.directory, self._copy.cluster)
+        if remembered is None and self._state.lineage(self._copy.cluster):
+            return self._copy.retention_before_upgrade
+        return remembered
 
     def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:
         """The points that another repository has too. None if points may be deleted without another copy."""
@@ -621,7 +626,7 @@ class OpenRepositoryCopy:
         self,
         verified: RepositoryVerification,
         catalogue: Catalogue,
-        wrongly_marked: Sequence[Manifest],
+        disputed: Sequence[Manifest],
         facts: Sequence[Fact],
         level: str,
         now: datetime,
@@ -632,7 +637,6 @@ class OpenRepositoryCopy:
         marks = (commit for lineage in catalogue.lineages for commit in lineage.states.marks.values())
         marked = sum(commit.time >= since and commit.cluster == self._copy.cluster for commit in marks)
         points = self._points(catalogue)
-        disputed = self._marked_by_others(catalogue, wrongly_marked)
         findings = [POINTS_DISPUTED.at(self._copy.name, _summary(disputed))] if disputed else []
         if shared := conflicting_clusters(self._repository, points):
             findings.append(NAME_SHARED.at(self._copy.name, shared))

@@ -14,7 +14,8 @@
     STATE/<repository>/copies/<location>/                       the same for a copy, without the signing key (`StateOfCopy`)
     STATE/maintainer/<repository>/signing.key                   the key of a maintainer, if this host has one
     STATE/<repository>/merge-<row>                              a merged run that this host has proven (see `point_states`)
-    STATE/<repository>/mark-<second>-<sha256>                   a commit with which this host has marked backups for deletion
+    STATE/<repository>/mark-<second>-<sha256>                   a commit that marks backups for deletion, as this host has wanted
+    STATE/<repository>/policy-<cluster>                         the retention policy of the last check (`retention.last_policy`)
 
 No file is changed in place: a new one is written completely, then older ones are removed; the newest counts. Without the directory,
 a host cannot sign backups. Without the file of the last point, its next backup is a full one.
@@ -343,7 +344,7 @@ class WriterState:
             self._note(self._directory / f"merge-{row}", "")
 
     def own_marks(self) -> frozenset[str]:
-        """The SHA-256 of the last commits with which this host has marked backups. A thief with its key leaves none here."""
+        """The SHA-256 of the last marks that this host has made or inherited. A thief with its key leaves none here."""
         return frozenset(path.name.rpartition("-")[2] for path in self._files(_MARK))
 
     def remember_marks(self, commits: Iterable[Manifest]) -> None:

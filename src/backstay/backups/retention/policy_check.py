@@ -123,7 +123,7 @@ def disputed_points(
 
 def deleted_by_hand(catalogue: Catalogue, confirmed: Collection[str]) -> set[str]:
     """The ids of the points whose present mark is among the `confirmed_marks` of this host."""
-    marks = _marks(catalogue) if confirmed else {}
+    marks = all_marks(catalogue) if confirmed else {}
     return {name for name, mark in marks.items() if confirmation(name, mark.sha256) in confirmed}
 
 
@@ -137,11 +137,12 @@ def with_good_successor(repository: Repository, catalogue: Catalogue, points: Se
 
 
 def marks_of(catalogue: Catalogue, commits: Collection[str]) -> Mapping[str, Manifest]:
-    """The commit that has marked a point, by the id of the point. Only commits whose SHA-256 is in `commits` are considered."""
-    return {name: mark for name, mark in _marks(catalogue).items() if mark.sha256 in commits}
+    """Those of `all_marks` whose SHA-256 is in `commits`."""
+    return {name: mark for name, mark in all_marks(catalogue).items() if mark.sha256 in commits}
 
 
-def _marks(catalogue: Catalogue) -> dict[str, Manifest]:
+def all_marks(catalogue: Catalogue) -> dict[str, Manifest]:
+    """The commit that has marked a point, by the id of the point."""
     return {
         f"{lineage.id}-{sequence}": mark
         for lineage in catalogue.lineages
