@@ -28,6 +28,7 @@ from backstay.repository.lineage.maintenance_changes import (
     Expiry,
     Fade,
     Recall,
+    is_by_hand,
     kind_of,
 )
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, SlotReference
@@ -96,13 +97,18 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
 def mark_by_hand(
     repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, now: datetime
 ) -> dict[str, Manifest]:
-    """Mark those of `points` that have no mark. Returns the mark of each point, by its id. Raises as `apply` does."""
+    """Mark those of `points` that no person has marked. Returns the mark of each point, by its id. Raises as `apply` does.
+
+    A mark of the policy is replaced, because any host would remove that one if the policy became longer.
+    """
     require_maintainer(repository, key)
     marks: dict[str, Manifest] = {}
     for lineage in catalogue.require_sound().lineages:
         own = [point for point in points if point.lineage == lineage.id]
         existing = dict(lineage.states.marks)
-        if unmarked := [point for point in own if point.sequence not in existing]:
+        deleted = {sequence for sequence, mark in existing.items() if is_by_hand(mark.change)}
+        deleted |= {point.sequence for point in lineage.states.swept}
+        if unmarked := [point for point in own if point.sequence not in deleted]:
             cluster = unmarked[0].cluster
             window = promised_before(catalogue, cluster).window  # the next plan compares its policy with this
             change = Expiry(_numbers(unmarked), BY_HAND, "a person has deleted it", int(window.total_seconds()))

@@ -91,6 +91,11 @@ EXPIRY, FADE, RECALL, MERGE, SWEEP = "expiry", "fade", "recall", "merge", "sweep
 KINDS: dict[type[Change], str] = {Expiry: EXPIRY, Fade: FADE, Recall: RECALL, Merge: MERGE, Sweep: SWEEP}
 
 
+def is_by_hand(change: Change | None) -> bool:
+    """Whether this is the mark of a person, who has deleted the points whatever the policy says."""
+    return isinstance(change, Expiry) and change.plan == BY_HAND
+
+
 def kind_of(change: Change) -> str:
     """The kind of the manifest that makes the change."""
     return KINDS[type(change)]

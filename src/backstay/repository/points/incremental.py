@@ -15,7 +15,7 @@ from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
 from backstay.repository.lineage.commit import OvertakenError, read_following, require_seen
 from backstay.repository.lineage.lineage_ids import is_of_other_cluster
-from backstay.repository.lineage.maintenance_changes import BY_HAND, Expiry, Sweep
+from backstay.repository.lineage.maintenance_changes import Sweep, is_by_hand
 from backstay.repository.lineage.manifest import RunReference
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import epoch_of_run
@@ -62,7 +62,7 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
         if any(gap.lineage == memory.lineage and gap.last > memory.sequence for gap in lost):
             return "the repository was repaired since the last backup"
         raise
-    if any(isinstance(manifest.change, Expiry) and manifest.change.plan == BY_HAND for manifest in following):
+    if any(is_by_hand(manifest.change) for manifest in following):
         return "somebody has deleted a backup"  # whose files would else stay for as long as the new one
     declared = {
         name for manifest in following if isinstance(manifest.change, Sweep) for name in manifest.change.deleted
