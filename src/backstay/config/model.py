@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay.config import values
@@ -120,6 +120,8 @@ class Configuration:
     push_to: str = field(default="", metadata=setting(values.pushgateway))
     """The address of a Pushgateway."""
     scratch_dir: Path | None = field(default=None, metadata=setting(values.scratch_directory))
+    modified: datetime | None = field(default=None, compare=False)
+    """When the file was last modified; None if the text came from no file."""
 
     @property
     def receivers(self) -> tuple[str, ...]:

@@ -7,8 +7,10 @@ the text after this mistake cannot be read.
 from __future__ import annotations
 
 import functools
+import os
 import tomllib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 from backstay import errors
@@ -61,7 +63,11 @@ def read_file(path: Path) -> Reading:
     """Read a file. Raises `OSError`."""
     with path.open("rb") as file:
         content = file.read(LARGEST_FILE + 1)
-    return read(content)
+        modified = datetime.fromtimestamp(os.fstat(file.fileno()).st_mtime, UTC)
+    reading = read(content)
+    if reading.configuration is None:
+        return reading
+    return replace(reading, configuration=replace(reading.configuration, modified=modified))
 
 
 @functools.lru_cache(maxsize=4)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from backstay import errors
+from backstay.backups.agent.journal import RunJournal
 from backstay.backups.agent.objectives import Promised, promised
 from backstay.backups.agent.plain_destination import PlainCopy
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
@@ -21,6 +22,8 @@ from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.settings import BackupSettings
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination
+from backstay.backups.retention.last_policy import last_policy
+from backstay.backups.retention.wrong_marks import PreviousPolicy
 from backstay.blobs import parse_location
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form, RepositoryEntry
@@ -159,8 +162,23 @@ class Wiring:
             others=tuple(map(opener, others)) if entry.requires_copy else (),
             promised=promise.keep,
             documents=self.documents.setdefault(entry.location, {}),
-            retention_before_upgrade=entry.retention(replace(cluster.tier, changes=None)),
+            previous_policy=partial(self._previous_policy, cluster, entry),
         )
+
+    def _previous_policy(self, cluster: Cluster, entry: RepositoryEntry, state: WriterState) -> PreviousPolicy | None:
+        configuration = self.access.configuration
+        if configuration is None or configuration.modified is None:
+            return None
+        policy = last_policy(state.directory, cluster.name)
+        if policy is None and self._has_checked(cluster, entry):
+            # 0.8.0 stored no policy, and did not know `keep_changes`.
+            policy = entry.retention(replace(cluster.tier, changes=None))
+        return None if policy is None else PreviousPolicy(policy, until=configuration.modified)
+
+    def _has_checked(self, cluster: Cluster, entry: RepositoryEntry) -> bool:
+        """Whether an earlier run on this host has checked the repository, as an agent or as a maintainer."""
+        memory = RunJournal(self.access.state_directory, cluster.name, LocalDisk(), cluster.places).load()
+        return memory.of(entry.name).points is not None
 
     def _counts_elsewhere(self, cluster: Cluster, promise: Promised, own: str, since: datetime) -> Iterator[KeyCount]:
         """The counts of keys in the other copies that answer soon. Without them, a gradual change may be reported as a loss."""

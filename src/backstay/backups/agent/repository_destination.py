@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -42,12 +43,12 @@ from backstay.backups.create.ledger import RepositoryLedger
 from backstay.backups.create.settings import BackupOptions, BackupSettings
 from backstay.backups.restore.verify import Drill, RepositoryVerification, store_verification, verify
 from backstay.backups.retention.confirmed_marks import confirmed_marks
-from backstay.backups.retention.last_policy import last_policy, remember_policy
+from backstay.backups.retention.last_policy import remember_policy
 from backstay.backups.retention.object_lock import extend, lock_earlier, lock_merged
 from backstay.backups.retention.other_copies import Opened, held_elsewhere
 from backstay.backups.retention.policy_check import disputed_points, overdue_points
 from backstay.backups.retention.spare_room import require_spare_room
-from backstay.backups.retention.wrong_marks import WrongMarks, wrong_marks
+from backstay.backups.retention.wrong_marks import PreviousPolicy, WrongMarks, wrong_marks
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
@@ -130,8 +131,8 @@ class RepositoryCopy:
     """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
     expects_drill: bool = False
     """Whether a drill of the new point follows its check. Then the check does not read that point."""
-    retention_before_upgrade: Policy | None = None
-    """`retention` without `keep_changes`. The releases before that setting have not stored the policy that they applied."""
+    previous_policy: Callable[[WriterState], PreviousPolicy | None] = lambda _: None
+    """The policy of this host's last check; None if it has made none."""
 
     @property
     def cluster(self) -> str:
@@ -537,7 +538,7 @@ class OpenRepositoryCopy:
     def _undelete_outdated(self, catalogue: Catalogue, wrong: WrongMarks, key: SigningKey) -> int:
         """Bring back the points that were marked under a shorter policy. Returns their number.
 
-        From now on, only the present policy explains a new mark. So a host that still has the shorter one is reported.
+        Afterwards, the previous policy explains no further mark, whatever date that mark claims.
         """
         self._state.remember_marks(wrong.inherited)
         remember_policy(self._state.directory, self._copy.cluster, self._copy.retention)
@@ -578,14 +579,8 @@ class OpenRepositoryCopy:
                 self._repository, catalogue, facts, policy, now, cluster=cluster, confirmed=confirmed
             )
 
-        return wrong_marks(catalogue, kept_by, self._copy.retention, self._previous_policy(), self._state.own_marks())
-
-    def _previous_policy(self) -> Policy | None:
-        """The policy of this host's last check. None on a host that only looks at the backups."""
-        remembered = last_policy(self._state.directory, self._copy.cluster)
-        if remembered is None and self._state.lineage(self._copy.cluster):
-            return self._copy.retention_before_upgrade
-        return remembered
+        find_previous = partial(self._copy.previous_policy, self._state)
+        return wrong_marks(catalogue, kept_by, self._copy.retention, find_previous, self._state.own_marks())
 
     def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:
         """The points that another repository has too. None if points may be deleted without another copy."""
