@@ -41,6 +41,7 @@ INTEGRATION = Suite(
         "compat", "corrupt", "crash", "docs", "fault", "formats", "linearizability", "model", "parity", "storage",
     ),
     budget_minutes=25,
+    limit_seconds=900,
 )  # fmt: skip
 RECOVERY = Suite(
     name="test-recovery", folders=("game_day", "outages", "recovery"), budget_minutes=75, limit_seconds=900
