@@ -31,8 +31,8 @@ from tests.support.incidents.ill_cluster import LARGE_PREFIX, IllCluster, ill_cl
 from tests.support.incidents.without_causes import without_causes
 
 DOCTOR = ("doctor", "--only", "members,stalls", "--quiet", "-o", "json")
-UNKNOWN = ("unknown", "deadline-exceeded")
-"""With both, doctor says that it does not know the reason."""
+UNKNOWN = ("unknown", "deadline-exceeded", "checks-unfinished")
+"""With these, doctor says that it does not know the reason."""
 RELEASES = ("3.4.23", "3.5.35", "3.6.16", "3.7.3")
 
 

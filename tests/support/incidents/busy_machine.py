@@ -17,7 +17,15 @@ from typing import Any
 from backstay.errors import BackstayError, EndpointTls, EndpointUnreachable
 from backstay.etcd.client import Client
 
-DELAYS = ("slow-disk", "process-starved", "slow-network", "member-slow", "deadline-exceeded", "unknown")
+DELAYS = (
+    "slow-disk",
+    "process-starved",
+    "slow-network",
+    "member-slow",
+    "deadline-exceeded",
+    "checks-unfinished",
+    "unknown",
+)
 """The causes that a busy machine can produce."""
 _KEY = b"health"
 _PAUSE_SECONDS = 0.3
