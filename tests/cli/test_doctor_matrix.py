@@ -318,7 +318,7 @@ def repair(said: Diagnosis, host: HostOfFiles) -> None:
     assert said.repair is not None, said
     for step in said.repair.steps:
         if not isinstance(step, Restart):
-            step.apply(Machine(host, LocalDisk(), SystemClock(), None))
+            step.apply(Machine(host, LocalDisk(), SystemClock(), None, lambda _: None))
 
 
 def corrected_by(said: Diagnosis, host: HostOfFiles) -> None:

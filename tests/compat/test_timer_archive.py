@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from backstay import errors
 from backstay.backups.agent import timer_archive
 from backstay.daemon.agent_run import AgentRun
 from backstay.etcd import Client, ConnectionOptions
@@ -355,3 +356,34 @@ def test_a_set_up_that_cannot_keep_changes_says_what_is_at_risk(day: Day) -> Non
     text = day.hosts.config.read_text().replace("identity =", f'form = "plain"\nrecipients = ["{recipient}"]\n#')
     day.hosts.config.write_text(text)
     assert "plain files cannot keep changes" in day.hosts.type("config", "check").err
+
+
+@pytest.mark.parametrize("command", ["defragment", "ctl"])
+@pytest.mark.parametrize("host", ["cp2", "cp1"], ids=["this host keeps the archive", "another host keeps it"])
+def test_the_changes_are_saved_before_backstay_compacts(day: Day, command: str, host: str) -> None:
+    day.set_up(THREE[:2])
+    day.tick(THREE[:2], count=2)
+    day.change()
+    newest = day.change()
+    words = ("defragment", "--compact") if command == "defragment" else ("ctl", "compaction", newest)
+    said = day.hosts.type(*words, "--endpoints", day.etcd.endpoint, host=host)
+    assert (said.status, "warning" in said.err) == (0, False)
+    with pytest.raises(errors.RevisionCompacted):
+        day.client.kv.range(b"/counter", revision=newest - 1)
+    day.change()
+    day.hosts.timer("cp1")
+    day.hosts.timer("cp2")
+    day.require_every_revision()
+    assert len(day.hosts.backups(extra=True)) == (host == "cp1")
+
+
+def test_a_compaction_says_so_if_it_drops_changes_and_a_dry_run_saves_nothing(day: Day) -> None:
+    day.set_up()
+    day.change()
+    command = ("defragment", "--compact", "--endpoints", day.etcd.endpoint)
+    day.hosts.must(*command, "--dry-run")
+    assert not day.batches()
+    (day.hosts.root / "near").rename(day.hosts.root / "away")
+    said = day.hosts.type(*command)
+    assert said.status == 0
+    assert "the compaction drops changes that are not saved in near" in said.err

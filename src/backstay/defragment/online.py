@@ -33,6 +33,9 @@ _POLL_SECONDS = 0.5
 _READ_KEY = b"health"
 _UNKNOWN_OUTCOMES = (errors.DeadlineExceeded, errors.StreamBroken, errors.EndpointUnreachable)
 
+SaveHistory = Callable[[ConnectionOptions], None]
+"""Saves the changes that the archive still lacks. A compaction would drop them for good."""
+
 
 @dataclass(frozen=True, slots=True)
 class Defragmented:
@@ -78,8 +81,9 @@ def require_permission(options: ConnectionOptions, planned: Round, clock: Clock)
         client.maintenance.hash_kv()
 
 
-def compact(options: ConnectionOptions, revision: int, clock: Clock) -> None:
+def compact(options: ConnectionOptions, revision: int, clock: Clock, save_history: SaveHistory) -> None:
     """Compact the history before `revision`. Keys keep their present values. Does nothing if that history was compacted already."""
+    save_history(options)
     with Client(options, clock=clock) as client, suppress(errors.RevisionCompacted):
         client.kv.compact(revision, physical=True)
 
@@ -158,6 +162,7 @@ def run_round(
     clock: Clock,
     *,
     compacts: bool,
+    save_history: SaveHistory,
     report: Callable[[Defragmented], None],
     root: Path | None = None,
 ) -> int:
@@ -168,7 +173,7 @@ def run_round(
     with _alone(options, clock, can_write=not planned.has_no_space):
         if compacts:
             require_permission(options, planned, clock)
-            compact(options, planned.revision, clock)
+            compact(options, planned.revision, clock, save_history)
         for turn in planned.turns:
             if root is not None:
                 with Client(options.only(turn.endpoint), clock=clock) as member:

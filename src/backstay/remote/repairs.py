@@ -20,6 +20,7 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.lock import lock_host
 from backstay.remote.login import Login
 from backstay.remote.session import Session
+from backstay.resolve.recent_changes import save_before_compaction
 from backstay.resolve.recovery.doctor_search import search_for
 
 
@@ -103,7 +104,8 @@ def _plan(session: Session, request: RepairRequest) -> tuple[Executor, Plan | No
         return facts, diagnose_with([check for check in ALL if check.name in request.checks], facts, request.skipped)
 
     facts, diagnosis = examine(is_repairing=False)
-    machine = Machine(host, session.disk, session.clock, facts.options)
+    save_history = partial(save_before_compaction, environment=environment, reporter=session)
+    machine = Machine(host, session.disk, session.clock, facts.options, save_history)
     executor = Executor(machine, examine, session.watch(), has_driver=True, data_dir=facts.selected_dir)
     plan = executor.plan(facts, diagnosis, cause=request.cause, is_unattended=request.is_unattended)
     return executor, plan, diagnosis.cause

@@ -40,7 +40,7 @@ def repaired(of: Facts) -> Diagnosis:
     """Make the changes of the repair for these facts, without a restart. On the way, check that an undo gives the same bytes."""
     diagnosis = said(of)
     assert diagnosis.repair is not None, diagnosis
-    machine = Machine(LocalHost(of.root), LocalDisk(), SystemClock(), None)
+    machine = Machine(LocalHost(of.root), LocalDisk(), SystemClock(), None, lambda _: None)
     steps, before = [step for step in diagnosis.repair.steps if not isinstance(step, Restart)], files_of(of.root)
     for step in steps:
         step.apply(machine)

@@ -84,7 +84,7 @@ def test_a_repair_stays_only_if_the_server_works_or_something_else_is_in_its_way
     repair = said(broken).repair
     assert repair is not None
     after = facts(api_server=replace(api_server(), **changes))  # type: ignore[arg-type]
-    machine = Machine(LocalHost(tmp_path), LocalDisk(), RunningClock(), None)
+    machine = Machine(LocalHost(tmp_path), LocalDisk(), RunningClock(), None, lambda _: None)
     monkeypatch.setattr(Executor, "_save_snapshot", lambda executor, journal: None)
     outcome = Executor(machine, lambda: (after, said(after)), SilentProgress()).fix(repair, broken)
     assert outcome.state is result, outcome.proof

@@ -305,7 +305,7 @@ def test_the_only_data_is_copied_out_of_a_container_that_no_longer_starts(tmp_pa
     docker.chmod(0o755)
     first = said(of)
     (copy,) = first.repair.steps
-    copy.apply(Machine(LocalHost(tmp_path), LocalDisk(), SystemClock(), None))
+    copy.apply(Machine(LocalHost(tmp_path), LocalDisk(), SystemClock(), None, lambda _: None))
     assert (tmp_path / "var/lib/etcd-data/called").read_text().startswith("cp --archive etcd:/data ")
     assert "its data is inside the container" in said(of).decision
     assert "hunter2" not in f"{first} {said(of)}"

@@ -179,7 +179,7 @@ def test_an_old_certificate_gets_the_missing_names_and_its_authority_new_years(t
         return read(place), read(CertificatePaths("", ca))
 
     old, authority = look()
-    machine, now = Machine(LocalHost(tmp_path), LocalDisk(), SystemClock(), None), datetime.now(UTC)
+    machine, now = Machine(LocalHost(tmp_path), LocalDisk(), SystemClock(), None, lambda _: None), datetime.now(UTC)
     for step in (*sign_authority_again(ca, now), *sign_again(place, "cp1", now)):
         step.apply(machine)
     new, authority = look()

@@ -1,8 +1,9 @@
 """The archive that the runs of a timer keep, with `keep_changes` (decision 0101).
 
-    catch_up   store the changes since the last run as one batch in each repository, unless another host does that
-    restart    make an extra backup where the archive cannot go on, a few times a day at most
-    meanwhile  go on during a long backup or drill, while no timer starts another run
+    catch_up      store the changes since the last run as one batch in each repository, unless another host does that
+    restart       make an extra backup where the archive cannot go on, a few times a day at most
+    save_history  catch up before a compaction, with an extra backup where this host cannot
+    meanwhile     go on during a long backup or drill, while no timer starts another run
 
 This is a default, so it must never make things worse. Whatever fails is only noted in the report of its repository, which `status`
 shows. It changes no exit status, and sends no alert.
@@ -42,6 +43,7 @@ from backstay.repository import object_names
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
 
@@ -55,6 +57,7 @@ EVERY_SECONDS = 90.0
 _READING_SECONDS = 15.0
 """A longer backlog is left to the next run, because a backup may be waiting."""
 _PATIENCE_SECONDS = 30.0
+_WAITING_SECONDS = 0.5
 _CLAIM_LASTS = timedelta(minutes=3)
 _MOST_LOOKS = 8
 
@@ -90,15 +93,39 @@ class TimerArchive:
         """Whether it needs a new backup in some repository."""
         return bool(self._ended)
 
-    def catch_up(self, *, is_backup_running: bool = False) -> None:
-        """Store what has changed. A running backup needs the batches of the spool, to begin its own."""
+    def catch_up(self, *, is_backup_running: bool = False, waits: bool = False) -> Mapping[str, ArchiveReport]:
+        """Store what has changed, and return the report of each repository.
+
+        A running backup needs the batches of the spool, to begin its own. A command `waits` for a run that is catching up.
+        """
         with self._working:
-            before = self._reports()
-            for name, result in self._catch_up_in_all(before, prunes=not is_backup_running).items():
-                if isinstance(result, ArchiveReport):
-                    self._save(name, result)
-                elif not isinstance(result, errors.RunAtWork):  # then the report belongs to the one at work
-                    self._save(name, replace(before[name], paused=str(result)))
+            for _ in poll(self.clock, timeout=_PATIENCE_SECONDS if waits else 0.0, interval=_WAITING_SECONDS):
+                before = self._reports()
+                results = self._catch_up_in_all(before, prunes=not is_backup_running)
+                reports = {name: _report_of(result, before[name]) for name, result in results.items()}
+                at_work = {name for name, result in results.items() if isinstance(result, errors.RunAtWork)}
+                for name in reports.keys() - at_work:  # the other reports belong to the process at work
+                    self._save(name, reports[name])
+                if not at_work:
+                    break
+            return reports
+
+    def save_history(self, open_source: Callable[[], AbstractContextManager[ReadCluster]]) -> Mapping[str, str]:
+        """Save every revision that etcd has now. Returns the repositories that lack some, each with the reason.
+
+        Where this host cannot continue the archive, it makes an extra backup. After a compaction, a run would make one anyway.
+        """
+        reports = self.catch_up(waits=True)
+        reasons = {name: report.paused for name, report in reports.items() if report.paused}
+        copies = [copy for copy in self.copies if copy.name in self._ended or reports[copy.name].other_batch]
+        if not copies:
+            return reasons
+        results = outcome(lambda: self._back_up(copies, open_source, self.clock.now()))
+        for copy in copies:
+            result = results if isinstance(results, errors.BackstayError) else results[copy.name]
+            reasons[copy.name] = "" if isinstance(result, Stored) else str(result)
+        self.catch_up()  # the other hosts learn from a batch that they must leave the archive to this one
+        return {name: reason for name, reason in reasons.items() if reason}
 
     @contextmanager
     def meanwhile(self) -> Iterator[None]:
@@ -270,3 +297,7 @@ class TimerArchive:
             _log.info("the archive in %s pauses: %s", name, report.paused)
         with suppress(errors.BackstayError):
             put_report(self.state, self.promised.cluster, name, report)
+
+
+def _report_of(result: ArchiveReport | errors.BackstayError, before: ArchiveReport) -> ArchiveReport:
+    return result if isinstance(result, ArchiveReport) else replace(before, paused=str(result))

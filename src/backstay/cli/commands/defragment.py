@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import click
@@ -17,6 +18,7 @@ from backstay.defragment.plan import Round, Turn
 from backstay.durable import LocalDisk
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.recent_changes import save_before_compaction
 from backstay.text.values import size_text
 
 
@@ -38,6 +40,8 @@ def command(call: Call, *, directory: Path | None, compact: bool, connection: Co
     A member answers no requests while its database is rewritten, which takes about a second for 100 MB. So all members must be
     healthy. Followers come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is
     cleared. A lock in etcd prevents a second run at the same time, except during the alarm NOSPACE.
+
+    If backstay.toml has `keep_changes`, --compact first saves the changes since the timer's last run.
 
     With DIR, the command rewrites the database of a stopped member instead.
     """
@@ -63,7 +67,8 @@ def command(call: Call, *, directory: Path | None, compact: bool, connection: Co
         done.append(member)
         call.reporting.note(f"member {member.name} is defragmented and answers again", endpoint=member.endpoint)
 
-    disarmed = run_round(options, planned, clock, compacts=compact, report=report, root=root)
+    save_history = partial(save_before_compaction, environment=call.environment, reporter=call.reporting)
+    disarmed = run_round(options, planned, clock, compacts=compact, save_history=save_history, report=report, root=root)
     call.show({"members": plain(done), "alarms_disarmed": disarmed}, lambda: _text(done, disarmed))
 
 

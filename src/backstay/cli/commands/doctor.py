@@ -6,6 +6,7 @@ import logging
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -42,6 +43,7 @@ from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.recent_changes import save_before_compaction
 from backstay.resolve.recovery.doctor_search import host_to_examine, search_for
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.snapshot.opened import Unpacking
@@ -199,8 +201,9 @@ def command(
     with call.progress() as progress:
         facts, diagnosis = examine(progress)
     output.report_unacceptable(call, facts.accepted_codes)
+    save_history = partial(save_before_compaction, environment=environment, reporter=call.reporting)
     executor = Executor(
-        Machine(host, LocalDisk(), call.clock, facts.options),
+        Machine(host, LocalDisk(), call.clock, facts.options, save_history),
         examine_during_repair,
         SilentProgress(),
         data_dir=facts.selected_dir,

@@ -54,6 +54,7 @@ class Machine:
     disk: Disk
     clock: Clock
     options: ConnectionOptions | None
+    save_history: online.SaveHistory
 
     @property
     def members(self) -> Members:
@@ -511,7 +512,7 @@ class Compact(Step):
         return f"compact the history before revision {self.revision}"
 
     def apply(self, machine: Machine) -> None:
-        online.compact(machine.cluster, self.revision, machine.clock)
+        online.compact(machine.cluster, self.revision, machine.clock, machine.save_history)
 
 
 @dataclass(frozen=True)

@@ -166,6 +166,7 @@ def _clean_up(ctl: Ctl, client: Client, prefix: str, *, auto_compact: bool, auto
         return False
     if auto_compact:
         revision = deleted.header.revision
+        ctl.save_history(client)
         say(f"Compacting with revision {revision}")
         client.exchange(methods.COMPACT, rpc.CompactionRequest(revision=revision, physical=True))
         say(f"Compacted with revision {revision}")

@@ -123,6 +123,13 @@ class Ctl:
                 for text, endpoint in zip(texts, endpoints, strict=True)
             ]
 
+    def save_history(self, client: Client) -> None:
+        """Save the changes that the archive lacks, because a compaction follows."""
+        from backstay.resolve.recent_changes import save_before_compaction
+
+        if not self.dry_run:
+            save_before_compaction(client.options, invocation.current().environment, self.reporting)
+
     def defragment(self, member: Client) -> None:
         """Defragment the member of one of `endpoint_clients`. Unlike etcdctl, this raises `TARGET_FULL` for a lack of room."""
         from backstay.defragment.room import require_room_for_copy

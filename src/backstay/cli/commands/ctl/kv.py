@@ -164,6 +164,7 @@ def compaction(*, ctl: Ctl, words: tuple[str, ...], physical: bool) -> None:
         raise EtcdctlFailure(str(problem), 1) from None
     request = rpc.CompactionRequest(revision=revision, physical=physical)
     with ctl.client() as client:
+        ctl.save_history(client)
         response = ctl.change(
             client, methods.COMPACT, request, f"remove the history before revision {revision}", forms=tuple(EtcdFormat)
         )
