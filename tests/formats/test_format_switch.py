@@ -25,7 +25,12 @@ from tests.support.samples.released_program import RELEASES, ROOT, ReleasedProgr
 from tools.tar_files import extract_all
 
 DATA = ROOT / "tests/data"
-OF_FORMAT_2 = ("format-2.tar.xz", "three-hosts-96b878ad.tar.xz")
+OF_FORMAT_2 = (
+    "format-2.tar.xz",
+    "three-hosts-96b878ad.tar.xz",
+    "three-hosts-0191edaa.tar.xz",
+    "timer-archive-0191edaa.tar.xz",
+)
 GOLDEN = sorted(
     path
     for folder in ("repository", "hosts")

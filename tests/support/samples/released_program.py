@@ -29,7 +29,18 @@ from tests.support.harness.sandbox import REAL_HOME
 from tools.tar_files import extract_all
 
 ROOT = Path(__file__).parents[3]
-RELEASES = ("96b878ad", "888cf94b", "a9cc21ad", "8964bb91", "5e986bcf", "994594d4", "79c1ae57", "b7ff140b", "6084967")
+RELEASES = (
+    "0191edaa",
+    "96b878ad",
+    "888cf94b",
+    "a9cc21ad",
+    "8964bb91",
+    "5e986bcf",
+    "994594d4",
+    "79c1ae57",
+    "b7ff140b",
+    "6084967",
+)
 """The released commits, the newest first."""
 _SANDBOX = f'__import__("os").environ.get("{SANDBOX_VARIABLE}", "")'
 _DEFAULTS = {

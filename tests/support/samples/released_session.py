@@ -62,6 +62,8 @@ site = "fra"
 repositories = ["near", "far", "files"]
 watch = true
 notice_deletions = true
+accept_warnings = ["disk-low"]
+keep_changes = "7d"
 keys_elsewhere = false
 """
 """Every key of the released commit but those of certificates and companions, which name files of their own."""
