@@ -91,55 +91,119 @@ def host_for(
     known = _known(host, state)
     if not known and not os.path.exists(StateDirectory(state).manual_starts):
         return host
-    discovery = discover(host.root)
-    installed = _installed(discovery, host)
-    has_installation = _has_installation(discovery, host)
+    found = _Found(host, state, known, discover(host.root))
     clusters = configured_clusters(access, cluster)
     file = configuration_in_use(access) if clusters else ""
     urls = endpoints or [url for one in clusters for url in one.endpoints]
-    fitting = [one for one in known if one.data_directory not in installed and one.etcd.member_count == 1]
+
     last = None
-    if data_dir is None and len(clusters) <= 1:
-        last = last_backed_up(state, file, urls or [url for etcd in discovery.found for url in etcd.client_urls])
-    if last is not None and any(one.data_directory == last.directory and one not in fitting for one in known):
-        last = None  # it has become an installation, or has other members
-    if last is not None and has_installation:
-        may_ask = bool(file) and not only_examines
-        last = last if _displaces_installation(last, discovery, host, is_named=bool(cluster), may_ask=may_ask) else None
     if data_dir is not None:
-        fitting = [one for one in fitting if one.data_directory == data_dir.resolve()]
-        if known and not fitting and not has_installation and os.geteuid() != 0:
-            raise errors.INSTALLATION_UNCLEAR.error(
-                f"`{data_dir}` is not the data directory of a single etcd that was started by hand",
-                why=f"the known directories: {', '.join(dict.fromkeys(str(one.data_directory) for one in known))}",
-                next_step="correct --data-dir, or leave it out",
-            )
-    elif last is not None:
-        fitting = [one for one in fitting if _listens_at(one.etcd, last.endpoints, host)]
-    elif has_installation and (os.geteuid() == 0 or not urls):
-        return host  # somebody's experiment must not take the place of a control plane
-    elif urls:
-        fitting = [one for one in fitting if _listens_at(one.etcd, urls, host)]
+        fitting = _with_directory(found, data_dir)
+    else:
+        if len(clusters) <= 1:
+            last = _last_backed_up(found, file, urls, is_named=bool(cluster), only_examines=only_examines)
+        fitting = _at_address(found, last, urls)
     if endpoints or not file:
-        fitting = [one for one in fitting if one.etcd.process] or fitting
+        fitting = _running_if_any(fitting)
     if last is not None:
-        fitting = _with_last_first(fitting, last, installed)
+        fitting = _with_last_first(fitting, last, found.installed)
     if not fitting:
         return host
-    if cluster and (configuration := access.find_configuration()) is not None and configuration.clusters:
-        named_cluster(
-            configuration, cluster, access.configuration_file()
-        )  # a mistyped name must not select the only store
+
+    _refuse_unknown_cluster(access, cluster)
     if file and data_dir is None and not endpoints:
         fitting = _of_configuration(fitting, file)
     chosen = _only_one(fitting, file)
-    if saves and chosen.etcd.process:
-        save_start(_with_configurations(chosen, known, file) if last and not _is_saved(last, known) else chosen, state)
-    others = (one.data_directory for one in known if not _is_same(one, chosen, file))
-    neighbours = frozenset(filter(None, (*installed, *others)))
-    used = {*(one.data_directory for one in known), *([last.directory] if last and last.directory else [])}
+    if saves:
+        _save_if_running(found, chosen, last, file)
+    return _host_of(found, chosen, last, file, clusters)
+
+
+class _Found:
+    """The etcds of a host. `known` were started by hand; `singles` are those of them that `doctor` and `recover` can mean."""
+
+    def __init__(self, host: LocalHost, state: Path, known: Sequence[ManualEtcd], discovery: EtcdHost) -> None:
+        self.host = host
+        self.state = state
+        self.known = known
+        self.discovery = discovery
+        self.installed = _installed(discovery, host)
+        self.has_installation = _has_installation(discovery, host)
+        self.singles = [one for one in known if one.data_directory not in self.installed and one.etcd.member_count == 1]
+
+
+def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
+    """The stores that --data-dir names. Raises `INSTALLATION_UNCLEAR` if it can name nothing else for this user."""
+    fitting = [one for one in found.singles if one.data_directory == data_dir.resolve()]
+    if found.known and not fitting and not found.has_installation and os.geteuid() != 0:
+        raise errors.INSTALLATION_UNCLEAR.error(
+            f"`{data_dir}` is not the data directory of a single etcd that was started by hand",
+            why=f"the known directories: {', '.join(dict.fromkeys(str(one.data_directory) for one in found.known))}",
+            next_step="correct --data-dir, or leave it out",
+        )
+    return fitting
+
+
+def _last_backed_up(
+    found: _Found, file: str, urls: Sequence[str], *, is_named: bool, only_examines: bool
+) -> LastBackedUp | None:
+    """The store that the configuration `file` has last backed up, if it still counts. Raises `INSTALLATION_UNCLEAR`."""
+    installed_urls = [url for etcd in found.discovery.found for url in etcd.client_urls]
+    last = last_backed_up(found.state, file, urls or installed_urls)
+    if last is None:
+        return None
+    if any(one.data_directory == last.directory and one not in found.singles for one in found.known):
+        return None  # it has become an installation, or has other members
+    if not found.has_installation:
+        return last
+    may_ask = bool(file) and not only_examines
+    if _displaces_installation(last, found.discovery, found.host, is_named=is_named, may_ask=may_ask):
+        return last
+    return None
+
+
+def _at_address(found: _Found, last: LastBackedUp | None, urls: Sequence[str]) -> list[ManualEtcd]:
+    """The stores at the address of the `last` backup, else at `urls`, else all."""
+    if last is not None:
+        return [one for one in found.singles if _listens_at(one.etcd, last.endpoints, found.host)]
+    if found.has_installation and (os.geteuid() == 0 or not urls):
+        return []  # somebody's experiment must not take the place of a control plane
+    if urls:
+        return [one for one in found.singles if _listens_at(one.etcd, urls, found.host)]
+    return found.singles
+
+
+def _running_if_any(fitting: list[ManualEtcd]) -> list[ManualEtcd]:
+    return [one for one in fitting if one.etcd.process] or fitting
+
+
+def _refuse_unknown_cluster(access: Access, cluster: str) -> None:
+    """A mistyped name must not select the only store."""
+    if cluster and (configuration := access.find_configuration()) is not None and configuration.clusters:
+        named_cluster(configuration, cluster, access.configuration_file())
+
+
+def _save_if_running(found: _Found, chosen: ManualEtcd, last: LastBackedUp | None, file: str) -> None:
+    """Save the command line of `chosen`. If the `last` backup could not save one, `chosen` becomes the store of `file`."""
+    if not chosen.etcd.process:
+        return
+    if last is not None and not _is_saved(last, found.known):
+        chosen = _with_configurations(chosen, found.known, file)
+    save_start(chosen, found.state)
+
+
+def _host_of(
+    found: _Found, chosen: ManualEtcd, last: LastBackedUp | None, file: str, clusters: Sequence[Cluster]
+) -> ManualHost:
+    """The host of `chosen`. The directories of its earlier starts may be sources, and those of other etcds never are."""
+    others = [one.data_directory for one in found.known if not _is_same(one, chosen, file)]
+    neighbours = frozenset(filter(None, (*found.installed, *others)))
+    used = {one.data_directory for one in found.known}
+    if last is not None and last.directory:
+        used.add(last.directory)
     former = sorted(used - neighbours - {chosen.data_directory})
-    return ManualHost(host.root, _as_configured(chosen.etcd, clusters, host), state, neighbours, former)
+    etcd = _as_configured(chosen.etcd, clusters, found.host)
+    return ManualHost(found.host.root, etcd, found.state, neighbours, former)
 
 
 def refuse_unknown_start(host: Host, access: Access) -> None:

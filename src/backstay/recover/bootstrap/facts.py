@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.restore.drill_times import DrillTimes
@@ -171,60 +172,29 @@ def gather_facts(
     `stopped` is the plan that has stopped the control plane of this host; None if the control plane runs. Raises as `gather_host`
     does, and the errors of examining a snapshot.
     """
-    found = options.host_facts or gather_host(
-        options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight, credentials=options.credentials
-    )
-    if not found.etcd.version and options.program is not None:  # a systemd unit does not name the release
-        found = replace(found, etcd=replace(found.etcd, version=options.program.version))
+    found = _host_facts(options, host, clock, stopped)
     own = MemberFiles.of(found.data_directory, found.log_directory)
     local = options.choice.local if options.choice is not None else _named(options, found)
     if local.is_within(own) and not options.is_stopped_first:
         _refuse_running(found, host, clock, options.choice)
-    choice = options.choice
-    agreement: dict[str, bool | None] = {}
-    if choice is None or (options.seen and local.files is not None and not options.is_stopped_first):
-        with reopened(local, options.unpacking, own.directory.parent, progress) as (store, why_incomplete):
-            if choice is None:
-                examined = snapshot_restore.examine(store, skip_hash_check=local.skip_hash_check, progress=progress)
-                choice = choice_of(local, store, examined, why_not_all(local, why_incomplete, own))
-            # A hash also differs if a database has damaged values. Where the logs were compared, that result counts.
-            unproven = [other for other in options.seen if other.name not in choice.elsewhere.agreeing]
-            agreement = {other.name: agrees(other, store) for other in unproven if local.files is not None}
-    source = choice.facts
+    choice, agreement = _examine_source(local, own, options, progress)
+
     progress.begin("asking the members", None)
-    with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
-        # An etcd that is starting delays this answer, so the other members are asked meanwhile.
-        asked = None if options.is_stopped_first else pool.submit(_health, found.etcd, found.data_directory, clock)
-        old = find_old_cluster(
-            found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
-        )
-        old = with_remembered(old, options.remembered_members, options.former_members, options.seen, found.etcd, clock)
-        health = asked.result() if asked is not None else None
+    old, health = _ask_members(found, choice, options, clock)
     if old.others:
         refuse_manual_member(found.etcd)
-    why_healthy = _describe_health(health)
-    if why_healthy and old.was_emptied:
-        why_healthy += (
-            "; but this cluster has less history than the snapshot: etcd created it after the disk had been emptied"
-        )
-    initial_cluster = f"{old.own.name}=" + f",{old.own.name}=".join(old.own.peer_urls)
-    cluster = snapshot_restore.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES))
-    joining = [PeerSettings(name=other.name) for other in old.joining if name_of(other) not in options.gone]
-    founder = replace(read_peer_settings(found.etcd, host, options.new_files), urls=old.own.peer_urls)
-    obstacles = find_obstacles([founder], joining, clock.now())
-    found = replace(found, warnings=(*found.warnings, *refuse_unreachable(obstacles, skip=options.skip_preflight)))
-    stopping = {other.name for other in options.seen} if options.is_stopped_first else set()
-    stopping |= old.names_at(options.accounted_for)
-    staying = tuple(member for member in old.others if name_of(member) not in stopping)
+    found = replace(found, warnings=(*found.warnings, *_check_peer_settings(found, old, options, host, clock)))
+
     removed = Members(host).of_installation(found.etcd).removed_file()
+    needs_own_line = bool(options.seen) and local.files is None
     return RecoverFacts(
         **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
         choice=choice,
-        cluster=replace(cluster, fence=old.fence),
+        cluster=_new_cluster(old),
         old=old,
-        running=_running(replace(old, others=staying), found.etcd, clock),
+        running=_running(_not_stopped_first(old, options), found.etcd, clock),
         seen=options.seen,
-        why_healthy=why_healthy,
+        why_healthy=_describe_cluster(health, old),
         has_alarm=isinstance(health, EndpointHealth) and bool(health.alarms),
         other_directories=_other_directories(found.data_directory, host),
         is_source_in_use=local.is_within(own),
@@ -234,13 +204,99 @@ def gather_facts(
         voter=voter_of(host, found.cluster_name, found.data_directory),
         votes=votes_of(options.seen, stored(found.data_directory)),
         now=int(clock.now().timestamp()),
-        disagreeing=tuple(name for name, is_equal in agreement.items() if is_equal is False),
-        agreeing=tuple(name for name, is_equal in agreement.items() if is_equal),
-        own_data=look(found, stands_by=False, progress=progress) if options.seen and local.files is None else None,
+        disagreeing=agreement.disagreeing,
+        agreeing=agreement.agreeing,
+        own_data=look(found, stands_by=False, progress=progress) if needs_own_line else None,
         served_revision=max(
             stored(found.data_directory).revision, highest_revision(host, found.etcd), choice.highest_revision
         ),
     )
+
+
+class _Agreement(NamedTuple):
+    """The names of the members in --seen whose hash equals that of the source, and of those whose hash differs."""
+
+    agreeing: tuple[str, ...] = ()
+    disagreeing: tuple[str, ...] = ()
+
+
+def _host_facts(options: RecoverOptions, host: Host, clock: Clock, stopped: HostPlan | None) -> HostFacts:
+    found = options.host_facts or gather_host(
+        options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight, credentials=options.credentials
+    )
+    if not found.etcd.version and options.program is not None:  # a systemd unit does not name the release
+        return replace(found, etcd=replace(found.etcd, version=options.program.version))
+    return found
+
+
+def _examine_source(
+    local: LocalSource, own: MemberFiles, options: RecoverOptions, progress: Progress
+) -> tuple[SourceChoice, _Agreement]:
+    """Verify the source, unless the caller has done that. Compare a member's data with the lines of --seen."""
+    choice = options.choice
+    compares_hashes = bool(options.seen) and local.files is not None
+    if choice is not None and (not compares_hashes or options.is_stopped_first):
+        return choice, _Agreement()
+    with reopened(local, options.unpacking, own.directory.parent, progress) as (store, why_incomplete):
+        if choice is None:
+            examined = snapshot_restore.examine(store, skip_hash_check=local.skip_hash_check, progress=progress)
+            choice = choice_of(local, store, examined, why_not_all(local, why_incomplete, own))
+        if not compares_hashes:
+            return choice, _Agreement()
+        # A hash also differs if a database has damaged values. Where the logs were compared, that result counts.
+        unproven = [other for other in options.seen if other.name not in choice.elsewhere.agreeing]
+        answers = {other.name: agrees(other, store) for other in unproven}
+    return choice, _Agreement(
+        agreeing=tuple(name for name, is_equal in answers.items() if is_equal),
+        disagreeing=tuple(name for name, is_equal in answers.items() if is_equal is False),
+    )
+
+
+def _ask_members(
+    found: HostFacts, choice: SourceChoice, options: RecoverOptions, clock: Clock
+) -> tuple[OldCluster, Maybe[EndpointHealth | None]]:
+    """The old cluster, and the health of this host's member."""
+    source = choice.facts
+    with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
+        # An etcd that is starting delays this answer, so the other members are asked meanwhile.
+        asked = None if options.is_stopped_first else pool.submit(_health, found.etcd, found.data_directory, clock)
+        old = find_old_cluster(
+            found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
+        )
+        old = with_remembered(old, options.remembered_members, options.former_members, options.seen, found.etcd, clock)
+        return old, asked.result() if asked is not None else None
+
+
+def _check_peer_settings(
+    found: HostFacts, old: OldCluster, options: RecoverOptions, host: Host, clock: Clock
+) -> tuple[str, ...]:
+    """Raise `START_PREVENTED` if the other hosts could not join this one. With --skip-preflight, return warnings instead."""
+    joining = [PeerSettings(name=other.name) for other in old.joining if name_of(other) not in options.gone]
+    founder = replace(read_peer_settings(found.etcd, host, options.new_files), urls=old.own.peer_urls)
+    return refuse_unreachable(find_obstacles([founder], joining, clock.now()), skip=options.skip_preflight)
+
+
+def _new_cluster(old: OldCluster) -> NewCluster:
+    """A cluster of this host's member alone, with new ids."""
+    initial_cluster = f"{old.own.name}=" + f",{old.own.name}=".join(old.own.peer_urls)
+    return replace(snapshot_restore.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES)), fence=old.fence)
+
+
+def _not_stopped_first(old: OldCluster, options: RecoverOptions) -> OldCluster:
+    """`old` without the members that `recover --hosts` stops before it makes the real plan."""
+    stopping = set(old.names_at(options.accounted_for))
+    if options.is_stopped_first:
+        stopping.update(other.name for other in options.seen)
+    return replace(old, others=tuple(member for member in old.others if name_of(member) not in stopping))
+
+
+def _describe_cluster(health: Maybe[EndpointHealth | None], old: OldCluster) -> str:
+    why_healthy = _describe_health(health)
+    if why_healthy and old.was_emptied:
+        why_healthy += (
+            "; but this cluster has less history than the snapshot: etcd created it after the disk had been emptied"
+        )
+    return why_healthy
 
 
 def _named(options: RecoverOptions, found: HostFacts) -> LocalSource:

@@ -182,58 +182,55 @@ def choose(
     elsewhere: OtherHostSources,
     command_for: CommandFor,
 ) -> SourceChoice:
-    """The choice of `reading`. Raises the errors of verifying it."""
+    """The choice of `reading`. Raises the errors of verifying it.
+
+    The order matters: each step sees the sources that the steps before it have added to the `comparison`.
+    """
     reader, own = comparison.reader, comparison.member.files
     facts = reader.verify(reading).facts
-    state, files = reading.state.fingerprint, reading.local.files
+    state, local = reading.state.fingerprint, reading.local
     assert facts is not None and state.keys is not None
-    # Only a member's log can show what is lost, and only that claim is worth reading all other sources.
-    has_log = own is not None and last_write(own) is not None
     usual = [one for one in reader.candidates if not one.is_last_resort]
-    needed = (one for one in usual if files or one.remembered or one.is_held or one.is_before_gap)
-    comparison.add((*needed, *(one for one in usual if has_log and not comparison.is_own(one))))
+
+    # What does the result lack, and which backups does it release?
+    comparison.add(_worth_reading(comparison, reading, usual))
     others = [other for other in comparison.not_contained_in(reading.state) if other is not reading.candidate]
-    settled = elsewhere.contained if reading.local.reads_log_of(own) else ()
-    lacks = _describe_lacks(comparison, [other for other in others if other.shared_name not in settled], reading.state)
-    lacks += [elsewhere.why_not_newest] if elsewhere.why_not_newest and files is not None else []
+    lacks = _lacks(comparison, reading, others, elsewhere)
     continued = comparison.continued_by(reading.state)
-    # Only a person gives up a backup that could not be read. A suspicion is not decided by taking the newest data.
-    unread = (one for one in others if is_named and not (one.is_suspected and reading.local.reads_log_of(own)))
-    given_up = [one for one in {*filter(comparison.states.__contains__, others), *unread} if one.is_whole_backup]
+    given_up = _given_up(comparison, reading, others, is_named=is_named)
+
+    # What must a person know?
     row, *runners_up = _rows(comparison, reading)
     notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
     notices += _fates(comparison, reading.candidate, released=(*continued, *given_up))
     comparison.add_last_states(usual)
     notices += _last_states(comparison, reading.state, command_for)
-    if is_named and files is None and own is not None and has_log and reading.unread is None:
+    if is_named and own is not None and _leaves_log_out(reading, own):
         row, notice = _preview(comparison, own, reading, row, command_for)
         notices.insert(0, notice)
-    backups = [one for one in reader.candidates if one in comparison.states and one.files is None]
-    newest = next((backup for backup in backups if backup not in comparison.left_out), None)
-    present = next((known for one, known in comparison.states.items() if comparison.is_own(one)), reading.state)
-    saved = [one.remembered.state.revision for one in reader.candidates if one.remembered]
-    is_direct = reading.local.fetched is None and reading.local.rolled_with is None
+
+    newest_backup, lacking = _against_newest_backup(comparison, reading)
     return SourceChoice(
         name=reading.name,
         options=reading.options,
-        local=reading.local,
-        facts=facts if is_direct else replace(facts, description=reading.name),
-        last_entry=last_entry(reading.store, files) if files is not None else NO_ENTRY,
-        why_incomplete=why_not_all(reading.local, reading.why_incomplete, own),
+        local=local,
+        facts=_under_its_name(facts, reading),
+        last_entry=NO_ENTRY if local.files is None else last_entry(reading.store, local.files),
+        why_incomplete=why_not_all(local, reading.why_incomplete, own),
         rows=(row, *runners_up),
         is_named=is_named,
         notices=tuple(notices),
-        why_not_newest=next(iter([*lacks, reading.damage])) if files is not None else "",
-        replaces_new_cluster=present.fingerprint.is_empty or present.relation_to(reading.state) is Relation.UNRELATED,
+        why_not_newest=_why_not_newest(reading, lacks),
+        replaces_new_cluster=_replaces_new_cluster(comparison, reading),
         lasting_keys=state.keys.count(*LASTING),
-        missing_keys=missing_keys(state, comparison.states[newest].fingerprint) if newest else None,
-        newest_backup=newest.name if newest else "",
-        compared=(*(one.id for one in usual if one.id), *elsewhere.compared),
+        missing_keys=lacking,
+        newest_backup=newest_backup,
+        compared=(*_ids(usual), *elsewhere.compared),
         continued=tuple(one.id for one in continued),
-        given_up=tuple(sorted(one.id for one in given_up)),
+        given_up=tuple(sorted(_ids(given_up))),
         counted_keys=state.counted_keys,
-        highest_revision=max([elsewhere.highest_revision, *saved]),
-        rolled_file=reading.store.place if reading.local.rolled_with is not None else None,
+        highest_revision=max(elsewhere.highest_revision, _highest_saved_revision(reader.candidates)),
+        rolled_file=None if local.rolled_with is None else reading.store.place,
         companions=(reading.base or reading).candidate.companions,
         unread=reading.unread,
         recoveries=state.recoveries,
@@ -243,9 +240,100 @@ def choose(
         max_key_loss=comparison.max_key_loss,
         elsewhere=elsewhere,
         own_data=_own_data(comparison),
-        saved_at=reading.time or (reading.candidate.backup.time if reading.candidate.backup else None),
+        saved_at=_saved_at(reading),
         foreign_leased_keys=() if facts.lease_groups else _foreign_leased_keys(reading),
     )
+
+
+def _worth_reading(comparison: SourceComparison, chosen: Reading, usual: Sequence[Candidate]) -> list[Candidate]:
+    """The sources with which `chosen` is compared.
+
+    Only a member's log can show what is lost, and only that claim is worth reading all other sources.
+    """
+    if chosen.local.files is not None:
+        return list(usual)
+    wanted = [one for one in usual if one.remembered or one.is_held or one.is_before_gap]
+    own = comparison.member.files
+    if own is not None and last_write(own) is not None:
+        wanted += [one for one in usual if not comparison.is_own(one)]
+    return wanted
+
+
+def _lacks(
+    comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], elsewhere: OtherHostSources
+) -> list[str]:
+    """A sentence about each source that has, or may have, data which `chosen` lacks."""
+    if chosen.local.reads_log_of(comparison.member.files):  # another host may have shown that this log contains them
+        others = [other for other in others if other.shared_name not in elsewhere.contained]
+    lacks = _describe_lacks(comparison, others, chosen.state)
+    if elsewhere.why_not_newest and chosen.local.files is not None:
+        lacks.append(elsewhere.why_not_newest)
+    return lacks
+
+
+def _given_up(
+    comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], *, is_named: bool
+) -> list[Candidate]:
+    """The backups among `others` that may expire after this recovery, although `chosen` does not contain them."""
+    takes_own_data = chosen.local.reads_log_of(comparison.member.files)
+    given_up = []
+    for other in others:
+        if not other.is_whole_backup:
+            continue
+        if other not in comparison.states:  # it could not be read
+            if not is_named:
+                continue  # only a person gives up data that nobody has seen
+            if other.is_suspected and takes_own_data:
+                continue  # taking the newest data does not decide whether a deletion was intended
+        given_up.append(other)
+    return given_up
+
+
+def _leaves_log_out(chosen: Reading, own: MemberFiles) -> bool:
+    """Whether `chosen` is a backup alone, and the member has a log that may continue it."""
+    return chosen.local.files is None and chosen.unread is None and last_write(own) is not None
+
+
+def _against_newest_backup(comparison: SourceComparison, chosen: Reading) -> tuple[str, int | None]:
+    """The name of the newest compared backup, and how many of its lasting keys `chosen` lacks."""
+    for backup in comparison.reader.candidates:
+        if backup.files is None and backup in comparison.states and backup not in comparison.left_out:
+            return backup.name, missing_keys(chosen.state.fingerprint, comparison.states[backup].fingerprint)
+    return "", None
+
+
+def _under_its_name(facts: SourceFacts, chosen: Reading) -> SourceFacts:
+    """The name of a temporary file says nothing to a person."""
+    if chosen.local.fetched is None and chosen.local.rolled_with is None:
+        return facts
+    return replace(facts, description=chosen.name)
+
+
+def _why_not_newest(chosen: Reading, lacks: Sequence[str]) -> str:
+    """Empty for a backup alone, of which nobody claims that it is the newest data."""
+    if chosen.local.files is None:
+        return ""
+    return lacks[0] if lacks else chosen.damage
+
+
+def _replaces_new_cluster(comparison: SourceComparison, chosen: Reading) -> bool:
+    own_states = (state for one, state in comparison.states.items() if comparison.is_own(one))
+    present = next(own_states, chosen.state)
+    return present.fingerprint.is_empty or present.relation_to(chosen.state) is Relation.UNRELATED
+
+
+def _ids(candidates: Sequence[Candidate]) -> list[str]:
+    return [one.id for one in candidates if one.id]
+
+
+def _highest_saved_revision(candidates: Sequence[Candidate]) -> int:
+    return max((one.remembered.state.revision for one in candidates if one.remembered), default=0)
+
+
+def _saved_at(chosen: Reading) -> datetime | None:
+    if chosen.time is None and chosen.candidate.backup is not None:
+        return chosen.candidate.backup.time
+    return chosen.time
 
 
 def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_incomplete: str) -> SourceChoice:
