@@ -97,12 +97,12 @@ WITH_SOURCE = (
 )  # fmt: skip
 
 
-def test_a_source_that_is_left_out_is_the_first_repository(host: Host) -> None:
+def test_a_source_that_is_left_out_is_the_copy_with_the_newest_data(host: Host) -> None:
     for line in WITH_SOURCE:
         usual = host.run(*line.replace("@", "near").split()), host.out
         assert usual[1], line
         assert (host.run(*line.replace("--from=@", "").replace("@", "").split()), host.out) == usual, line
-        assert "reading the repository near" in host.err, line
+        assert "named no source" not in host.err, line
 
 
 def test_a_file_with_the_name_of_the_repository_is_not_read_in_its_place(host: Host) -> None:

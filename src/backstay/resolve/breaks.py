@@ -8,8 +8,10 @@ from backstay.errors.findings import Finding
 from backstay.formats.deletion import Deletion
 from backstay.history.holds import LossFinding, warnings_among
 from backstay.history.repository_holds import hold_findings
+from backstay.repository.archive.timeline import State
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.extra_backups import extra_backup_warning
+from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
 from backstay.resolve.repository_names import configured_cluster
@@ -44,10 +46,28 @@ def warn_of_breaks(
     warn_of(found, reporter)
 
 
-def warn_if_extra(repository: Repository, newest: Manifest, reporter: Reporter) -> None:
-    """Say so if the `newest` backup is one that nobody has asked for. Raises the errors of the storage."""
-    if warning := extra_backup_warning(repository, newest):
-        reporter.warn(warning)
+def warn_if_extra(repository: Repository, newest: Manifest, access: Access, reporter: Reporter) -> None:
+    """Say so if the `newest` backup is an extra one that may lack something. Raises the errors of the storage."""
+    if extra_backups(repository, [newest]):
+        from backstay.backups.deletions.lacks import doubt_about_extra_backup
+        from backstay.backups.deletions.look import read_log
+
+        deletions = read_log(access.state_directory, newest.cluster).deletions
+        if warning := doubt_about_extra_backup(repository, newest, deletions):
+            reporter.warn(warning)
+
+
+def warn_of_deletions(repository: Repository, state: State, access: Access, reporter: Reporter) -> None:
+    """Name the deletions before `state` that this host knows, and whose objects it lacks. Raises the errors of the storage."""
+    from backstay.backups.deletions.lacks import deletion_notices
+    from backstay.backups.deletions.look import read_log
+
+    point = state.point
+    deletions = read_log(access.state_directory, point.cluster).deletions
+    if deletions and (facts := readable_facts(repository, point)) is not None:
+        points = read_catalogue(repository).points
+        for notice in deletion_notices(deletions, points, point, state.revision or facts.revision):
+            reporter.warn(notice)
 
 
 def _is_deletion(finding: Finding) -> bool:

@@ -1,7 +1,7 @@
-"""The repository that the user need not name, because backstay.toml has it.
+"""The repository in backstay.toml at which a command begins if the user names none. `copy_choice` then asks the other copies.
 
-backstay restore --to a.db                      the first repository that has the backups of the cluster
-backstay kube diff 5d1c9f3a77e2b014-12 latest   the repository that has the backup with this id; `latest` is in the first one
+backstay verify                                 the first repository that has the backups of the cluster
+backstay kube diff 5d1c9f3a77e2b014-12 a.db     the repository that has the backup with this id
 """
 
 from __future__ import annotations
@@ -10,16 +10,12 @@ import os
 import re
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.repository.object_names import DESCRIPTION, MANIFESTS, parse_manifest_name
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.repository_names import Named, configuration_file
-
-if TYPE_CHECKING:
-    pass
 
 _ID = re.compile(r"(?P<lineage>[0-9a-f]{4,16}(?=-)|[0-9a-f]{8,16})(?:-(?P<sequence>[0-9]+))?(?:@[0-9]+)?")
 _LATEST = re.compile(r"latest(?:~[0-9]+)?")
@@ -82,6 +78,16 @@ def is_backup_name(text: str) -> bool:
     return bool(_ID.fullmatch(text) or _LATEST.fullmatch(text)) and not os.path.lexists(text)
 
 
+def is_latest(text: str) -> bool:
+    """Whether `text` is `latest` or `latest~N`."""
+    return _LATEST.fullmatch(text) is not None
+
+
+def names_id(at: str) -> bool:
+    """Whether a value of --at has the id of a backup, which only one repository knows. A short number is a revision."""
+    return _ID.fullmatch(at) is not None and not (at.isdecimal() and len(at) < _LINEAGE_DIGITS)
+
+
 def repository_of(
     backup: str, repositories: list[Named], access: Access, cluster: str = "", *, or_first: bool = False
 ) -> Named:
@@ -99,7 +105,7 @@ def repository_of(
 def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named | None:
     """The repository that has the id `backup`; None if this is no id. A number is an id only if a lineage has exactly this id."""
     found = _ID.fullmatch(backup)
-    if found is None or (backup.isdecimal() and len(backup) < _LINEAGE_DIGITS):
+    if found is None or not names_id(backup):
         return None
     by_lineage: dict[str, Named] = {}
     unread: list[str] = []

@@ -9,7 +9,7 @@ Used by the library, and by every command that reads keys or objects:
 A repository is given by its address, by its name in the configuration, or as a directory with a `backstay.json`. If a file or a
 directory without `backstay.json` has the same name as a repository in the configuration, the file or directory is opened.
 `REPO@BACKUP` also names the backup, so that a command with two sources can open a different backup for each source. With a
-configuration, the id of a backup or `latest` is enough (`default_repository.py`).
+configuration, the id of a backup or `latest` is enough (`copy_choice.py`).
 """
 
 from __future__ import annotations
@@ -26,7 +26,13 @@ from backstay.errors.suggest import OWN, advice, suggest
 from backstay.resolve.buckets import explain_address, is_address, is_bucket_snapshot, local_snapshot
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
-from backstay.resolve.default_repository import configured_repositories, is_backup_name, repository_of
+from backstay.resolve.default_repository import (
+    configured_repositories,
+    is_backup_name,
+    is_latest,
+    name_as_source,
+    repository_of,
+)
 from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
 from backstay.resolve.legacy_history import with_legacy_key
 from backstay.resolve.repositories import Access, opened_repository
@@ -39,6 +45,7 @@ from backstay.telemetry import Reporter
 
 if TYPE_CHECKING:
     from backstay.etcd.client import Client
+    from backstay.resolve.copy_choice import CopyChoice
     from backstay.sources import Source
 
 NO_CACHE = "none"
@@ -64,6 +71,27 @@ class Sources:
     """Whether a backup is reserved against a sweep while it is read. That writes a small file to the repository."""
     live_snapshot: Path | None = None
     """A snapshot that is read in place of `live`, so that no compaction takes the history away from this command."""
+    copies: CopyChoice | None = None
+    """The copies of the cluster, if the user has named no repository."""
+
+    def of_all_copies(self, at: str, reporter: Reporter) -> Sources:
+        """These options with the `copies` for `at`, as `choose_copy` takes it. Raises the errors of `repository_of`."""
+        from backstay.resolve.copy_choice import choose_copy
+
+        access = self.access
+        default = repository_of(at, configured_repositories(access.config, access.environment), access, self.cluster)
+        copies = choose_copy(default, access, self.cluster, at, reporter, self.cache_directory(access))
+        return replace(self, copies=copies, cluster=copies.best.cluster)
+
+    def in_best_copy(self, source: str) -> str:
+        """`source`, which is the default repository or `latest`, in the best of the `copies`."""
+        if self.copies is None or self.copies.best.name == self.copies.default:
+            return source
+        name = self.copies.best.name
+        if (named := _named(name, self.access)) is not None:
+            name = name_as_source(named)
+        backup = source.rpartition("@")[2]
+        return f"{name}@{backup}" if is_latest(backup) else name
 
     @contextmanager
     def open(self, source: str, reporter: Reporter, *, at: str | None = None) -> Iterator[Source]:
@@ -114,6 +142,11 @@ class Sources:
                 yield snapshot
             return
         found = find_repository(source, self.access)
+        if found is not None and found[1] == source and is_latest(source) and self.copies is None:
+            chosen = self.of_all_copies(source, reporter)
+            with chosen._opened(chosen.in_best_copy(source), reporter, at) as latest:
+                yield latest
+            return
         if found is None:
             if needs_choice(source):
                 source = chosen_snapshot(source, self.access.unpacking(), reporter, at=at, cluster=self.cluster)
@@ -159,7 +192,7 @@ class Sources:
         ):
             if at in ("", "latest"):
                 warn_of_breaks(repository, access, self.cluster, reporter)
-                warn_if_extra(repository, looked_into.point.manifest, reporter)
+                warn_if_extra(repository, looked_into.point.manifest, access, reporter)
             yield looked_into
 
 

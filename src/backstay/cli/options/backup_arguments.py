@@ -13,7 +13,7 @@ import os
 import re
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -28,18 +28,24 @@ from backstay.cli.grammar import (
     value_of,
 )
 from backstay.cli.invocation import Invocation
-from backstay.cli.options.option_groups import CommandBody
+from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.resolve.default_repository import (
     configured_repositories,
     is_backup_name,
+    is_latest,
     name_as_source,
     repository_of,
 )
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import Named, configuration_file
 
+if TYPE_CHECKING:
+    from backstay.resolve.sources import Sources
+
 IMPLIED_SOURCE = "backstay.implied_source"
 """The key in `click.Context.meta` for the name of the repository that stands for a SOURCE or REPO which was left out."""
+ASKED_STATE = "backstay.asked_state"
+"""The key in `click.Context.meta` for the state that all copies are asked for, unless --at names one."""
 
 
 class RepositoryArgument(CompletedArgument):
@@ -90,11 +96,21 @@ class CopiesArgument(CompletedArgument):
 class SourceArgument(CompletedArgument):
     """SOURCE. With `before_type`, the next argument may be a Kubernetes type, which shows that SOURCE was left out.
 
-    With `before_command`, the words after `--` are a command, and never SOURCE.
+    With `before_command`, the words after `--` are a command, and never SOURCE. With `before_text`, a single argument is a text.
+    A command `with_archive` reads more than the latest backup.
     """
 
-    def __init__(self, *args: Any, before_type: bool = False, before_command: bool = False, **attributes: Any) -> None:
+    def __init__(
+        self,
+        *args: Any,
+        before_type: bool = False,
+        before_command: bool = False,
+        before_text: bool = False,
+        with_archive: bool = False,
+        **attributes: Any,
+    ) -> None:
         super().__init__(*args, **attributes)
+        self._before_text, self._with_archive = before_text, with_archive
         self._before_type, self._before_command = before_type, before_command
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
@@ -106,18 +122,30 @@ class SourceArgument(CompletedArgument):
 
     def _completed(self, ctx: click.Context, words: list[Word]) -> list[Word]:
         arguments, cluster = arguments_of(words), value_of("--cluster", words)
-        if cluster and arguments and arguments[0].startswith("latest") and _names_backup(ctx, words, arguments[:1]):
+        if arguments and is_latest(arguments[0]) and _names_backup(ctx, words, arguments[:1]):
+            ctx.meta[ASKED_STATE] = arguments[0]
+            if not cluster:
+                return words
             # The source is opened without regard to --cluster, which decides where `latest` is.
             named = repository_of(arguments[0], _repositories(ctx, words), _access(ctx, words), cluster)
             place = words.index(arguments[0])
             return [*words[:place], f"{name_as_source(named)}@{arguments[0]}", *words[place + 1 :]]
-        if arguments and not (self._before_type and not os.path.lexists(arguments[0]) and is_type(arguments[0])):
+        if arguments and not self._is_left_out(arguments, words):
             return words
         repositories = _repositories(ctx, words)
         if not repositories or any(named.entry.name in arguments[:1] for named in repositories):
             return words
         name = ctx.meta[IMPLIED_SOURCE] = name_as_source(_repository(ctx, words, repositories))
+        ctx.meta[ASKED_STATE] = "" if self._with_archive else "latest"
         return [name, *words]
+
+    def _is_left_out(self, arguments: list[str], words: list[Word]) -> bool:
+        """Whether the first of `arguments` cannot be SOURCE, unless backstay.toml has a repository of that name."""
+        if os.path.lexists(arguments[0]):
+            return False
+        has_condition = any(value_of(option, words) for option in ("--label", "--field", "--jsonpath"))
+        is_text = self._before_text and len(arguments) == 1 and not has_condition
+        return is_text or (self._before_type and is_type(arguments[0]))
 
 
 def implied_repository() -> str:
@@ -132,11 +160,14 @@ def copies_argument(*, most_following: int | None = 0, **attributes: Any) -> Cal
     )
 
 
-def source_argument(*, before_type: bool = False, before_command: bool = False) -> Callable[[CommandBody], CommandBody]:
-    """Add the argument SOURCE; the function gets `source`."""
-    return click.argument(
-        "source", cls=SourceArgument, metavar="[SOURCE]", before_type=before_type, before_command=before_command
-    )
+def source_argument(**kind: bool) -> Callable[[CommandBody], CommandBody]:
+    """Add the argument SOURCE, of the `kind` that `SourceArgument` explains; the function gets `source`."""
+    argument = click.argument("source", cls=SourceArgument, metavar="[SOURCE]", **kind)
+    return lambda function: attach(argument(function), [], Family("source", _in_best_copy))
+
+
+def _in_best_copy(*, source: str, sources: Sources) -> str:
+    return sources.in_best_copy(source)
 
 
 def _names_backup(ctx: click.Context, words: list[Word], arguments: list[str]) -> bool:

@@ -27,7 +27,7 @@ from backstay.cli import invocation
 from backstay.cli.command_groups import Command, command_of
 from backstay.cli.context import Call, with_call
 from backstay.cli.grammar import Option, SwitchOption
-from backstay.cli.options.backup_arguments import CopiesArgument, RepositoryArgument
+from backstay.cli.options.backup_arguments import IMPLIED_SOURCE, CopiesArgument, RepositoryArgument, implied_repository
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import Format
 from backstay.cli.output.reporter import Reporting
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from backstay.backups.create.host_state import WriterState
     from backstay.repository.repository import Repository
     from backstay.resolve.all_copies import AllCopies
+    from backstay.resolve.copy_choice import CopyChoice
 
 KEYS = "Keys and state"
 NETWORK = "Network"
@@ -77,6 +78,20 @@ class RepositoryCall(Call):
             read_only=not (self.is_change or writes),
             accepts_remains=accepts_remains,
         )
+
+    def turn_to_best_copy(self, at: str, cluster: str) -> CopyChoice | None:
+        """If the user has named no repository, make this a call about the copy with the best state for `at`."""
+        default = self.access.named
+        if default is None or not implied_repository():
+            return None
+        from backstay.resolve.copy_choice import choose_copy
+
+        choice = choose_copy(default, self.access, cluster, at, self.reporting)
+        entry = default.configuration.repositories[choice.best.name]
+        self.access = replace(self.access, named=replace(default, entry=entry))
+        self.location = entry.location
+        click.get_current_context().meta[IMPLIED_SOURCE] = entry.name
+        return choice
 
     def all_copies(self, cluster: str = "") -> AllCopies:
         """All places of backstay.toml, unless the user has named one. They are read-only as in `opened`."""

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from backstay.cli.grammar import Option
-from backstay.cli.options.backup_arguments import implied_repository
+from backstay.cli.options.backup_arguments import ASKED_STATE
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.packed_snapshots import adopt_log_parameter, source_wal_dir_parameter
 from backstay.cli.options.repository import repository_options
@@ -52,9 +52,7 @@ def _sources(
     dry_run: bool = False,
     plan_only: bool = False,
 ) -> Sources:
-    if implied := implied_repository():
-        _tell_implied(implied, given_reporting())
-    return Sources(
+    sources = Sources(
         connection,
         access,
         at,
@@ -65,18 +63,15 @@ def _sources(
         complete=ask_password,
         may_pin=not (dry_run or plan_only),
     )
+    asked = click.get_current_context().meta.get(ASKED_STATE)
+    return sources if asked is None else sources.of_all_copies(at or asked, given_reporting())
 
 
-def implied_source(sources: Sources, reporting: Reporting, option: str) -> str:
-    """The repository that stands for `option`, which was left out. Raises `click.UsageError` without a backstay.toml."""
+def implied_source(sources: Sources, reporting: Reporting, option: str) -> tuple[str, Sources]:
+    """The copy that stands for `option`, which was left out. Raises `click.UsageError` without a backstay.toml."""
     access = sources.access
     if not (repositories := configured_repositories(access.config, access.environment)):
         raise click.MissingParameter(ctx=click.get_current_context(), param_hint=repr(option), param_type="option")
-    name = name_as_source(repository_of(sources.at, repositories, access, sources.cluster))
-    _tell_implied(name, reporting)
-    return name
-
-
-def _tell_implied(repository: str, reporting: Reporting) -> None:
-    """A user of kubectl may expect the running cluster."""
-    reporting.note(f"reading the repository {repository}, because you named no source")
+    default = name_as_source(repository_of(sources.at, repositories, access, sources.cluster))
+    sources = sources.of_all_copies(sources.at, reporting)
+    return sources.in_best_copy(default), sources

@@ -14,13 +14,12 @@ from functools import partial
 
 from backstay import errors
 from backstay.backups.companions.usable import with_lost_files
+from backstay.backups.deletions.lacks import deletion_notices, doubt_about_extra_backup
 from backstay.backups.deletions.log import Deletion
-from backstay.backups.deletions.summary import MOST_SHOWN, list_deletions
 from backstay.backups.restore.restore import plan_restore, restore
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import fragment
 from backstay.formats.assessment import Answer
 from backstay.history.last_backups import LastBackup
 from backstay.history.retained import points_before_gaps, released_backups
@@ -33,7 +32,7 @@ from backstay.repository.lineage.catalogue import DAMAGE, facts_of, read_catalog
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.stale_backups import hidden_by_stale
 from backstay.repository.points.companions import CompanionFile, companions_of, contents_of
-from backstay.repository.points.extra_backups import extra_backup_warning, regular_backups
+from backstay.repository.points.extra_backups import regular_backups
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import (
@@ -158,6 +157,8 @@ class Backups:
         revision = state.revision or (facts.revision if facts is not None else None)
         is_backup = state.revision is None or (facts is not None and revision == facts.revision)
 
+        doubt = partial(doubt_about_extra_backup, self.repository, point, self.deletions)
+
         def at_revision(earlier: int) -> Candidate:
             if state.window is not None and earlier >= state.window.start:
                 return self.candidate(State.within(state.window, earlier), backup)
@@ -179,18 +180,9 @@ class Backups:
             open_unread=partial(open_unread, self.repository, point) if is_backup and state.window is None else None,
             companions=partial(self._completed_companions, point),
             is_incomplete=point.assessment.complete is Answer.NO,
-            extra_backup_warning=partial(extra_backup_warning, self.repository, point) if is_backup else str,
-            deletion_notices=partial(self._deletion_notices, point, revision or 0),
+            extra_backup_warning=doubt if is_backup else str,
+            deletion_notices=partial(deletion_notices, self.deletions, self.points, point, revision or 0),
         )
-
-    def _deletion_notices(self, point: Manifest, revision: int) -> Iterator[str]:
-        """What a state at `revision` lacks because it was deleted, and where this repository has the state before that."""
-        whole = {one.id for one in self.points if one.lineage == point.lineage and not one.is_state_only}
-        here = (one.saved_in([saved for saved in one.saved_states if saved.backup in whole]) for one in self.deletions)
-        earlier = [one for one in here if one.state and (one.revision or revision) < revision]
-        for listed in list_deletions(earlier, self.name, "")[:MOST_SHOWN]:
-            at = fragment("--at {}", listed.deletion.state)
-            yield f"this data lacks the deleted {listed.what}; `{at}` is its last state, also for `kube restore`"
 
     @contextmanager
     def explained(self) -> Iterator[None]:

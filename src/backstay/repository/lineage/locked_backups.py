@@ -10,12 +10,15 @@ Without a secret key, a host reads only its own backups of one day. So every sea
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from datetime import timedelta
 
 from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.formats.comparison import Outcome
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
+from backstay.runtime.clock import SystemClock
+from backstay.text.escapes import escaped
 
 
 def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: str = "") -> errors.BackstayError:
@@ -24,6 +27,9 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
     `purpose` completes "needs a key to". `at` is the value of --at for the best answer of the readable backups.
     """
     why = f"no available key decrypts the backup of {locked.time:%Y-%m-%d %H:%M} UTC"
+    writer = repository.trust.writer(locked.writer)
+    if writer is not None and writer.label and SystemClock().now() - locked.time < timedelta(days=1):
+        why += escaped(f"; {writer.label} has made it, and reads its own last day without a key")
     without = f"; with `{fragment('--at {}', at)}`, the command reads only what this host can decrypt" if at else ""
     return errors.KEY_UNAVAILABLE.error(
         f"the command needs a secret key to {purpose}",

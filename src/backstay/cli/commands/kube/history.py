@@ -44,7 +44,7 @@ _COLOURS = {"created": "green", "changed": "yellow", "deleted": "red"}
 @click.option("--all-fields", is_flag=True, help="Show all changed fields.")
 @click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
 @click.option("--limit", type=click.IntRange(min=1), help="Only this many of the newest revisions.")
-@source_argument(before_type=True)
+@source_argument(before_type=True, with_archive=True)
 @click.argument("words", nargs=-1, metavar="TYPE NAME | TYPE/NAME | KEY")
 def history(
     call: Call,

@@ -54,7 +54,7 @@ _MOST_NAMED = 50
     "--from",
     "first",
     metavar="SOURCE",
-    help="The old state: a snapshot, a repository, ... Default: the repository of backstay.toml.",
+    help="The old state: a snapshot, a repository, ... Default: all repositories of backstay.toml.",
 )
 @click.option("--to", "last", default="live", show_default=True, metavar="SOURCE", help="The new state.")
 @click.option("--to-revision", type=click.IntRange(min=1), help="Read the source of --to at this revision.")
@@ -95,7 +95,9 @@ def lost(
     from backstay.kube.history.losses import Scope, present_in
     from backstay.undelete.state_finder import StateFinder
 
-    first = implied_source(kube.sources, call.reporting, "--from") if first is None else first
+    if first is None:
+        first, sources = implied_source(kube.sources, call.reporting, "--from")
+        kube = replace(kube, sources=sources)
     typed = kube
     counts: Counter[Change] = Counter()
     colours = wants_colours()

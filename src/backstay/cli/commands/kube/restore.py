@@ -83,9 +83,9 @@ from backstay.resolve.kube_settings import KubeSettings
     is_flag=True,
     help="With --into-other-cluster: bring the PersistentVolumes and snapshots along, with the policy Retain.",
 )
-@source_argument(before_type=True)
+@source_argument(before_type=True, with_archive=True)
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME...", nargs=-1)
-def command(call: Call, *, kube: KubeSettings, **options: Any) -> int | None:
+def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> int | None:
     """Restore deleted or changed objects from SOURCE into the running cluster, through its API server.
 
     Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Missing objects that
@@ -109,7 +109,7 @@ def command(call: Call, *, kube: KubeSettings, **options: Any) -> int | None:
     from backstay.undelete.job import open_job
     from backstay.undelete.request import RestoreRequest
 
-    request = RestoreRequest(kube=kube, **options)
+    request = RestoreRequest(source=source, kube=kube, **options)
     with open_job(request, caller_of(call), call.environment) as job, Screens(call, job) as screens:
         if (plan := job.plan()) is None:
             return ExitStatus.WARNINGS

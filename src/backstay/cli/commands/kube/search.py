@@ -56,7 +56,7 @@ class Hit(NamedTuple):
 @click.option(
     "--limit", type=click.IntRange(min=1), default=1000, show_default=True, help="Stop after this many matches."
 )
-@source_argument(before_type=True)
+@source_argument(before_type=True, before_text=True)
 @click.argument("words", nargs=-1, metavar="[TYPE,...] [TEXT]")
 def command(
     call: Call,

@@ -45,7 +45,7 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import LATEST, choose, choose_newest
 from backstay.repository.points.store_keys import store_keys
 from backstay.repository.repository import Repository
-from backstay.resolve.breaks import warn_if_extra, warn_of_breaks
+from backstay.resolve.breaks import warn_if_extra, warn_of_breaks, warn_of_deletions
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
 from backstay.runtime.malloc import keep_small_blocks
@@ -171,8 +171,10 @@ def command(
     if remark := utc_remark(at or "", call.now()):
         call.reporting.note(remark)
     options = directory.directory_options(target) if target else None
+    copies = call.turn_to_best_copy(at or "", cluster)
     with call.progress() as progress, call.opened(accepts_remains=True) as opened:
-        choice = _choose(call, opened, at, cluster)
+        choice = _choose(call, opened, at, cluster if copies is None else copies.best.cluster)
+        warn_of_deletions(opened, choice.state, call.access, call.reporting)
         point = open_chosen(opened, choice.state)
         state = choice.state._replace(point=without_lost_history(opened, choice.state.point))
         beside = None
@@ -201,7 +203,8 @@ def command(
         call.reporting.warn(state.doubt)
         return ExitStatus.WARNINGS
     if choice.problem is None or not (target or only_plan):
-        return ExitStatus.WARNINGS if opened.unchecked else ExitStatus.OK
+        is_doubtful = copies is not None and copies.is_doubtful
+        return ExitStatus.WARNINGS if opened.unchecked or is_doubtful else ExitStatus.OK
     until = moment(state_time(state) or state.point.time, seconds=True)
     call.reporting.warn(
         f"the chosen state is from {until}, and newer changes cannot be restored: {choice.problem}; "
@@ -238,7 +241,7 @@ def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluste
     if at is None:
         state, problem = choose_newest(repository, points)
         if state.window is None:
-            warn_if_extra(repository, state.point, call.reporting)
+            warn_if_extra(repository, state.point, call.access, call.reporting)
         else:
             from backstay.resolve.archived_deletions import warn_of_mass_deletion
 
@@ -247,7 +250,7 @@ def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluste
     say_zone(at, call.reporting)
     state = choose(repository, points, at)
     if at == LATEST:
-        warn_if_extra(repository, state.point, call.reporting)
+        warn_if_extra(repository, state.point, call.access, call.reporting)
     return _Choice(state, state.point, catalogue.last_of(state.point.lineage))
 
 

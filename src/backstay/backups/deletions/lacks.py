@@ -1,0 +1,47 @@
+"""What a saved state lacks because of the deletions that a host knows. Every command that hands out a state asks here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backstay.backups.deletions.log import Deletion
+from backstay.backups.deletions.summary import MOST_SHOWN, list_deletions
+from backstay.errors.suggest import fragment
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.extra_backups import extra_backup_warning
+from backstay.repository.repository import Repository
+
+
+def deletion_notices(
+    deletions: Sequence[Deletion], points: Sequence[Manifest], point: Manifest, revision: int
+) -> Iterator[str]:
+    """What the state at `revision` of `point` lacks and is still missing, and which of `points` has the state before that."""
+    whole = {one.id for one in points if one.lineage == point.lineage and not one.is_state_only}
+    here = (one.saved_in([saved for saved in one.saved_states if saved.backup in whole]) for one in deletions)
+    earlier = [one for one in here if one.state and (one.revision or revision) < revision]
+    for listed in list_deletions(earlier, "", "")[:MOST_SHOWN]:
+        at = fragment("--at {}", listed.deletion.state)
+        yield f"this data lacks the deleted {listed.what}; `{at}` is its last state, also for `kube restore`"
+
+
+def doubt_about_extra_backup(repository: Repository, point: Manifest, deletions: Sequence[Deletion]) -> str:
+    """The `extra_backup_warning`, unless `point` was made because all is back. Raises the errors of the storage."""
+    warning = extra_backup_warning(repository, point)
+    if not warning or not deletions:
+        return warning
+    earlier = [other for other in read_catalogue(repository).of_cluster(point.cluster) if other.time < point.time]
+    own = readable_facts(repository, point)
+    before = readable_facts(repository, earlier[-1]) if earlier else None
+    if own is not None and before is not None and has_saved_return(deletions, before.revision, own.revision):
+        return ""
+    return warning
+
+
+def has_saved_return(deletions: Sequence[Deletion], previous: int, revision: int) -> bool:
+    """Whether something came back between the backups of two revisions, and nothing else went since that return began."""
+    back = [one for one in deletions if one.is_back and previous < (one.restored or 0) <= revision]
+    if not back:
+        return False
+    began = min(one.noticed for one in back)
+    return all(one.is_back for one in deletions if one.noticed >= began and one.was_backed_up)

@@ -1,0 +1,232 @@
+"""Chooses the state for a command that names no repository: every copy of the cluster is asked, and the newest answer counts.
+
+Any copy may have paused, been away, or been added late. So the order in backstay.toml decides only between equal states.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.config.model import Form
+from backstay.errors.suggest import advice
+from backstay.repository.archive.timeline import State, Timeline
+from backstay.repository.lineage.catalogue import readable_facts
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.candidates import read_candidates
+from backstay.repository.points.selection import LATEST, choose, choose_point
+from backstay.repository.repository import Repository
+from backstay.resolve.default_repository import is_latest, names_id
+from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.repository_names import Named, configured_cluster
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import ThreadedWorkers
+from backstay.telemetry import Reporter, SilentReporter
+from backstay.telemetry.details import tell_detail
+from backstay.text.times import moment_text
+
+_PATIENCE_SECONDS = 60.0
+"""A share that hangs must not hide the other copies."""
+_ONE_RUN = timedelta(seconds=30)
+"""One run writes to all copies, and may date their batches this far apart."""
+_MOST_COMPARED = 32
+
+Snapshot = tuple[int, str]
+"""The revision and the digest of a backup. They are the same in all copies, unlike its id."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SavedCopy:
+    """What one repository has for a question. `cluster` is the value of --cluster with which it must be read."""
+
+    name: str
+    cluster: str = ""
+    revision: int | None = None
+    """Of the best state that can be read; None if there is none."""
+    time: datetime | None = None
+    locked_until: datetime | None = None
+    """The time of a newer state that no available key decrypts."""
+    oldest: datetime | None = None
+    backup: Snapshot | None = None
+    """The backup on which the state builds."""
+    history: frozenset[Snapshot] = frozenset()
+    """The last backups that the state continues."""
+    abandoned: frozenset[Snapshot] = frozenset()
+    """The last backups from before a restore or a loss of etcd."""
+    problem: errors.BackstayError | None = None
+    """Why the repository cannot be read."""
+
+    def is_newer_than(self, other: SavedCopy) -> bool:
+        """Revisions decide within one history of etcd, because the clocks of hosts differ. Between histories, only times can."""
+        if self.revision is None or self.time is None or self.revision == other.revision:
+            return False
+        if other.revision is None or other.time is None:
+            return True
+        has_left = self.backup in other.abandoned or other.backup in self.abandoned
+        if self.history & other.history and not has_left:
+            return self.revision > other.revision
+        return self.time > other.time
+
+    def is_locked_beyond(self, other: SavedCopy) -> bool:
+        """Whether a key would open a later state here than `other` has."""
+        if self.locked_until is None:
+            return False
+        return other.time is None or self.locked_until > other.time + _ONE_RUN
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CopyChoice:
+    """All `copies`, the best one first. `default` is the name of the first one in backstay.toml."""
+
+    copies: tuple[SavedCopy, ...]
+    default: str
+
+    @property
+    def best(self) -> SavedCopy:
+        return self.copies[0]
+
+    @property
+    def others(self) -> list[SavedCopy]:
+        """The other copies that may fill the gaps of the best one. One with a higher revision ends in an abandoned history."""
+        highest = self.best.revision or 0
+        having = (copy for copy in self.copies[1:] if copy.oldest is not None)
+        return [copy for copy in having if (copy.revision or 0) <= highest]
+
+    @property
+    def locked_ahead(self) -> list[SavedCopy]:
+        """The other copies that have a later state than the best one, behind a key."""
+        return [copy for copy in self.copies[1:] if copy.is_locked_beyond(self.best)]
+
+    @property
+    def is_doubtful(self) -> bool:
+        """Whether a newer state is locked, or the best copy only stands in for the first one."""
+        return bool(self.locked_ahead) or any(copy.problem and copy.name == self.default for copy in self.copies[1:])
+
+    def warnings(self, now: datetime) -> Iterator[str]:
+        """A sentence for each copy that may have a better state."""
+        for copy in self.copies[1:]:
+            if copy.problem is not None:
+                yield f"{copy.name} may have a newer state, but cannot be read: {copy.problem.what}"
+        for copy in self.locked_ahead:
+            assert copy.locked_until is not None
+            until = moment_text(copy.locked_until, now)
+            yield advice("{} has a newer state, of {} UTC; to read it, add --identity with its key", copy.name, until)
+
+
+def rank(copies: Sequence[SavedCopy]) -> CopyChoice:
+    """The choice among `copies`, which are in the order of backstay.toml."""
+    ranked: list[SavedCopy] = []
+    for copy in copies:
+        older = (place for place, other in enumerate(ranked) if copy.is_newer_than(other))
+        ranked.insert(next(older, len(ranked)), copy)
+    first = copies[0]
+    if ranked[0].revision is None:  # the command reports the missing key, or the error of the first copy
+        best = next((copy for copy in copies if copy.locked_until is not None), first)
+    elif first.revision is None and first.is_locked_beyond(ranked[0]):
+        best = first  # a missing key is no reason to hand out an older state
+    else:
+        best = ranked[0]
+    return CopyChoice(copies=(best, *(copy for copy in ranked if copy is not best)), default=first.name)
+
+
+def choose_copy(
+    default: Named, access: Access, cluster: str, at: str, reporter: Reporter, cache: Path | None = None
+) -> CopyChoice:
+    """The copy with the best state for `at`, which is any value of --at, or empty for the newest state of the archive.
+
+    It warns of the copies that may have a better one. It leaves the error of the best copy to the command.
+    """
+    alone = rank([SavedCopy(name=default.entry.name, cluster=cluster)])
+    configured = configured_cluster(default, cluster)
+    if configured is None or names_id(at) or default.entry not in configured.repositories:
+        return alone
+    jobs = {default.entry.name: partial(_ask, default, access, cluster, at, cache)}
+    for entry in configured.repositories:
+        if entry.form is Form.REPOSITORY and entry != default.entry:
+            jobs[entry.name] = partial(_ask, replace(default, entry=entry), access, configured.name, at, cache)
+    if len(jobs) == 1:
+        return alone
+    access.identities()  # a key from a pipe or a prompt is read once, and not in a thread
+    answers = ThreadedWorkers().work(jobs, _PATIENCE_SECONDS)
+    if isinstance(answers[default.entry.name], errors.Usage):
+        return alone
+    choice = rank(list(_copies(answers, cluster)))
+    for warning in choice.warnings(SystemClock().now()):
+        reporter.warn(warning)
+    tell_detail(f"of {', '.join(jobs)}, the best state is in {choice.best.name}")
+    return choice
+
+
+def _copies(answers: Mapping[str, SavedCopy | errors.BackstayError], cluster: str) -> Iterator[SavedCopy]:
+    for name, answer in answers.items():
+        yield answer if isinstance(answer, SavedCopy) else SavedCopy(name=name, cluster=cluster, problem=answer)
+
+
+def _ask(named: Named, access: Access, cluster: str, at: str, cache: Path | None) -> SavedCopy:
+    access = replace(access.of(named.configuration), named=named)
+    at = LATEST if is_latest(at) else at  # `latest~1` is counted in the copy that has the latest backup
+    copy = SavedCopy(name=named.entry.name, cluster=cluster)
+    with opened_repository(
+        named.entry.location, access, SilentReporter(), read_only=True, cache=cache, accepts_remains=True
+    ) as repository:
+        catalogue = read_candidates(repository, at, cluster).require_sound()
+        try:
+            points = catalogue.of_cluster(cluster)
+            latest = choose_point(repository, points, LATEST)
+        except errors.PointNotFound:
+            return copy
+        timeline = Timeline(repository, points)
+        copy = replace(copy, oldest=points[0].time)
+        try:
+            state = choose(repository, points, at, timeline=timeline) if at else timeline.newest().state
+        except (errors.PointNotFound, errors.Usage):
+            return copy
+        except errors.KeyUnavailable:
+            state = None
+        if state is not None:
+            copy = _with_state(copy, timeline, state)
+        if at in ("", LATEST):
+            return replace(copy, locked_until=_locked_until(timeline, latest, state, with_archive=not at))
+        return copy if state is None else replace(copy, locked_until=None if copy.time else _time_of(state))
+
+
+def _with_state(copy: SavedCopy, timeline: Timeline, state: State) -> SavedCopy:
+    repository = timeline.repository
+    if (backup := _snapshot(repository, state.point)) is None:
+        return copy
+    points = [point for point in timeline.points if point.time <= state.point.time][-_MOST_COMPARED:]
+    histories = Timeline(repository, points).histories
+    history, abandoned = set[Snapshot](), set[Snapshot]()
+    for point in points:
+        if (snapshot := _snapshot(repository, point)) is not None:
+            (history if histories[point.id] == histories.get(state.point.id) else abandoned).add(snapshot)
+    return replace(
+        copy,
+        revision=state.revision or backup[0],
+        time=_time_of(state),
+        backup=backup,
+        history=frozenset(history),
+        abandoned=frozenset(abandoned),
+    )
+
+
+def _locked_until(timeline: Timeline, latest: Manifest, state: State | None, *, with_archive: bool) -> datetime | None:
+    is_locked = state is None or timeline.is_locked(latest)
+    if not with_archive:
+        return latest.time if is_locked else None
+    if is_locked or (state is not None and timeline.locked_beyond(state) is not None):
+        return max(latest.time, timeline.archive_end().time or latest.time)
+    return None
+
+
+def _snapshot(repository: Repository, point: Manifest) -> Snapshot | None:
+    facts = readable_facts(repository, point)
+    return None if facts is None else (facts.revision, facts.state_digest)
+
+
+def _time_of(state: State) -> datetime:
+    return state.time or state.since or state.point.time
