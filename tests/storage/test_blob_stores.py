@@ -119,7 +119,7 @@ def test_sftp_keeps_the_contract(new_sftp: Callable[[], BlobStore]) -> None:
     check_blob_store(new_sftp)
 
 
-@pytest.mark.parametrize("kind", ["directory", "s3", "gcs", "sftp"])
+@pytest.mark.parametrize("kind", ["directory", "s3", "gcs", "azure", "sftp"])
 def test_a_listing_can_begin_after_any_name(kind: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     names = ["a", "b.x", "b/c-d", "b/c/d", "b/c/e", "b/c0", "b/e", "c/a"]
     with closing(LocalStore(tmp_path) if kind == "directory" else request.getfixturevalue(f"new_{kind}")()) as store:

@@ -75,6 +75,8 @@ class Features:
     """Does `lock` keep an object from being deleted?"""
     reads_at_once: int = 1
     """How many small reads to do at once. More than 1 is faster for a remote storage."""
+    lists_whole_folders: bool = False
+    """Whether a listing reads every name of a folder, also if it begins in the middle. File systems do so."""
     clock_offset_seconds: float | None = None
     """How many seconds the clock of the store is ahead of this host's clock; None if it was not measured."""
 
@@ -234,6 +236,11 @@ def list_after(store: BlobStore, prefix: str, after: str) -> Sequence[Blob]:
     if isinstance(store, SeekingStore):
         return store.list_after(prefix, after)
     return [blob for blob in store.list(prefix) if blob.name > after]
+
+
+def may_contain(folder: str, prefix: str, after: str) -> bool:
+    """Whether `folder`, which ends with a slash, can have names that begin with `prefix` and are greater than `after`."""
+    return (folder.startswith(prefix) or prefix.startswith(folder)) and (folder > after or after.startswith(folder))
 
 
 def check_name(name: str, *, is_foreign: bool = False) -> str:

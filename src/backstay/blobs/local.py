@@ -37,6 +37,7 @@ from backstay.blobs.interface import (
     is_in_finished_folder,
     is_name,
     locked,
+    may_contain,
     not_found,
     pieces,
     sorted_by_name,
@@ -73,6 +74,7 @@ class LocalStore:
     def features(self) -> Features:
         yes = Answer.YES
         return Features(
+            lists_whole_folders=True,
             create_refuses_existing=yes,
             synced_on_return=yes,
             reads_ranges=yes,
@@ -259,7 +261,7 @@ class LocalStore:
                 name = above + entry.name
                 if entry.is_dir(follow_symlinks=False):
                     below = f"{name}/"
-                    if (below.startswith(prefix) or prefix.startswith(below)) and is_name(name):
+                    if may_contain(below, prefix, after) and is_name(name):
                         try:
                             yield from self._walk(entry.path, below, prefix, after)
                         except FileNotFoundError:  # an empty folder was removed, unless the whole store is gone

@@ -66,9 +66,6 @@ class ObjectBlobStore:
     `synced` is `Features.synced_on_return`, which only the owner of the service can promise.
     """
 
-    lists_from_offset = False
-    """Whether the service is asked to begin a listing in the middle. Otherwise the first names are skipped here."""
-
     def __init__(
         self,
         service: ServiceCodes,
@@ -231,9 +228,8 @@ class ObjectBlobStore:
 
     def _objects(self, folder: str, after: str) -> Iterator[tuple[str, int, datetime]]:
         """(path, size, time) of the objects in a folder of the bucket. Those up to the path `after` may be left out."""
-        offset = after if after and self.lists_from_offset else None
         try:
-            for page in obstore.list(self._bucket, folder or None, offset=offset):
+            for page in obstore.list(self._bucket, folder or None, offset=after or None):
                 for found in page:
                     yield found["path"], found["size"], found["last_modified"]
         except (BaseError, FileNotFoundError) as problem:

@@ -135,7 +135,9 @@ class Wiring:
                 state_directory=self.access.state_directory,
             )
 
-        def opener(repository: RepositoryEntry) -> Callable[[], AbstractContextManager[Repository]]:
+        def opener(
+            repository: RepositoryEntry, for_changes_of: str = ""
+        ) -> Callable[[], AbstractContextManager[Repository]]:
             return lambda: opened_repository(
                 repository.location,
                 self.access,
@@ -143,6 +145,7 @@ class Wiring:
                 retry_policy,
                 reads_only_new=self.reads_only_new,
                 name=repository.name,
+                for_changes_of=for_changes_of,
             )
 
         others = [
@@ -157,6 +160,7 @@ class Wiring:
             retention=entry.retention(cluster.tier),
             within=promise.verified_within,
             opened=opener(entry),
+            opened_for_changes=opener(entry, cluster.name),
             state_of=self._state_of,
             tools=self.tools,
             others=tuple(map(opener, others)) if entry.requires_copy else (),

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -320,6 +320,7 @@ def opened_repository(
     accepts_remains: bool = False,
     reads_only_new: bool = False,
     name: str = "",
+    for_changes_of: str = "",
 ) -> Iterator[Repository]:
     """The repository at `location`, opened with the given identities, or else with this host's own and the configured ones.
 
@@ -331,6 +332,8 @@ def opened_repository(
     With `accepts_remains`, the recovery kit as an identity opens a repository whose older files are gone
     (`backups.repair.recovery_kit`).
     With `reads_only_new`, the documents of a remote repository come from the state directory, unless a listing shows a change.
+    `for_changes_of` names the cluster whose timer only adds a batch, every two minutes. That takes the same few requests in every
+    repository: unchanged trust documents come from the state directory, and only this cluster's last manifest is looked for.
     Suggested commands call the repository by its `name` in the configuration, if it has one.
     """
     from backstay.blobs import parse_location
@@ -354,7 +357,9 @@ def opened_repository(
             return
         identities = access.given or access.identities()
         try:
-            repository = open_repository(store, identities, services=services)
+            with _unchanged_from_cache(store, location, access) if for_changes_of else nullcontext(store) as source:
+                repository = open_repository(source, identities, services=services)
+            repository.store = repository.pin_store = store
         except errors.BackstayError as problem:
             from backstay.resolve.hints import explain_location
 
@@ -366,7 +371,7 @@ def opened_repository(
                 "contain Secrets in plain text"
             )
         seen = state_of(access, repository)
-        seen.require_seen(repository)
+        seen.require_seen(repository, seen.lineage(for_changes_of) if for_changes_of else "")
         more = asked_identities(access, repository)
         if more:
             repository = open_repository(store, (*identities, *more), services=services)
@@ -413,6 +418,26 @@ def opened_repository(
         except errors.KeyUnavailable as problem:
             explain_key(problem, access, has_read=bool(identities), has_asked=bool(more))
             raise
+
+
+@contextmanager
+def _unchanged_from_cache(store: BlobStore, location: str, access: Access) -> Iterator[BlobStore]:
+    """`store`, but a listed document of a remote storage is read again only if its size or its time has changed."""
+    from backstay.blobs import parse_location
+
+    if parse_location(location).scheme == "file":
+        yield store
+        return
+    import shutil
+
+    from backstay.blobs.wrappers.cache import ListingCacheStore
+
+    directory = StateDirectory(access.state_directory).status_cache("trust")
+    try:
+        yield ListingCacheStore(store, directory)
+    except (errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged):
+        shutil.rmtree(directory, ignore_errors=True)  # a faulty transfer must not stay in the cache
+        raise
 
 
 def _known_as(name: str, location: str, access: Access) -> AbstractContextManager[None]:

@@ -162,7 +162,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _list(self, query: dict[str, str]) -> None:
         """A page of the listing; the token of the next is the last name of this one."""
-        prefix, after = query.get("prefix", ""), query.get("continuation-token", "")
+        prefix, after = query.get("prefix", ""), query.get("continuation-token") or query.get("start-after", "")
         with self.service.lock:
             names = sorted(name for name in self.service.objects if name.startswith(prefix) and name > after)
             page = names[: self.service.PAGE]

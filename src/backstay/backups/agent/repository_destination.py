@@ -133,6 +133,8 @@ class RepositoryCopy:
     """Whether a drill of the new point follows its check. Then the check does not read that point."""
     previous_policy: Callable[[WriterState], PreviousPolicy | None] = lambda _: None
     """The policy of this host's last check; None if it has made none."""
+    opened_for_changes: Callable[[], AbstractContextManager[Repository]] | None = None
+    """Opens the repository with fewer requests than `opened`, to add a batch."""
 
     @property
     def cluster(self) -> str:

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Collection
+from itertools import groupby
 
 from backstay import errors
-from backstay.blobs.interface import BlobStore, Content
+from backstay.blobs.interface import BlobStore, Content, list_after
 from backstay.repository.lineage.commit import put_run
+
+_FEW_NAMES = 16
+"""Asking for each of so many names is quicker than listing a folder with the batches of a day."""
 
 
 def size_in(store: BlobStore, name: str) -> int | None:
@@ -15,6 +20,17 @@ def size_in(store: BlobStore, name: str) -> int | None:
         return store.stat(name).size
     except errors.BlobNotFound:
         return None
+
+
+def sizes_in(store: BlobStore, names: Collection[str]) -> dict[str, int]:
+    """The sizes of those of the `names` that exist. The requests do not depend on how many older objects their folders have."""
+    if len(names) <= _FEW_NAMES and store.features().lists_whole_folders:
+        return {name: size for name in names if (size := size_in(store, name)) is not None}
+    sizes: dict[str, int] = {}
+    for folder, in_folder in groupby(sorted(names), key=lambda name: name.rpartition("/")[0]):
+        before_first = next(in_folder)[:-1]
+        sizes |= {blob.name: blob.size for blob in list_after(store, f"{folder}/", before_first)}
+    return {name: sizes[name] for name in names if name in sizes}
 
 
 def store_new(store: BlobStore, name: str, content: Content, size: int) -> int:

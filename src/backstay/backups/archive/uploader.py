@@ -18,7 +18,7 @@ from functools import partial
 from backstay import errors
 from backstay.backups.archive.key_slots import create_slots, restore_slots
 from backstay.backups.archive.spool import Entry, Spool
-from backstay.backups.archive.storage_requests import size_in, store_again, store_new
+from backstay.backups.archive.storage_requests import size_in, sizes_in, store_again, store_new
 from backstay.backups.archive.trust import refresh_trust
 from backstay.crypto.object_encryption import EpochId
 from backstay.errors.suggest import advice
@@ -58,6 +58,7 @@ class Sender(Closing):
         self._failures = Counter[str]()
         self._epochs = set[EpochId]()
         self._check_at = float("-inf")
+        self._has_checked = False
         self._wake, self._is_closed = threading.Event(), threading.Event()
         self._problem: errors.BackstayError | None = None
         self.failing_since: float | None = None
@@ -136,7 +137,8 @@ class Sender(Closing):
             self._problem = self.failing_since = None
 
     def _send(self, entry: Entry) -> None:
-        self._create_slots(entry.epoch)
+        if entry.epoch not in self._epochs:
+            self._keep_slots(entry.epoch)
         store, content = self._repository.store, partial(self._spool.content, entry)
         if not self._spool.is_intact(entry) or store_new(store, entry.name, content, entry.size) != entry.size:
             try:
@@ -145,27 +147,27 @@ class Sender(Closing):
                 self._lost = {**self._lost, entry.name: _loss(f"`{entry.name}`", problem)}
         self._sent.add(entry.name)
 
-    def _create_slots(self, epoch: EpochId) -> None:
+    def _keep_slots(self, epoch: EpochId) -> None:
+        self.resent += restore_slots(self._repository, self._spool, epoch)
         if epoch not in self._epochs:
-            self.resent += restore_slots(self._repository, self._spool, epoch)
             create_slots(self._repository, self._spool, epoch)
             self._epochs.add(epoch)
 
     def _check(self) -> None:
         """Compare the spool with the repository, and send again what the repository has lost."""
         began, entries = time.monotonic(), self._spool.entries()
-        directories = sorted({entry.name.rpartition("/")[0] for entry in entries})
-        sizes = {blob.name: blob.size for path in directories for blob in self._repository.store.list(f"{path}/")}
+        sizes = sizes_in(self._repository.store, [entry.name for entry in entries])
         listed = time.monotonic() - began
-        refresh_trust(self._repository)
+        if self._has_checked:  # before that, the repository was just opened
+            refresh_trust(self._repository)
+        self._has_checked = True
         self._sent = _sent_of(entries, self._sent | sizes.keys())
         sent = [entry for entry in entries if entry.name in self._sent]
         self._epochs &= {entry.epoch for entry in entries}
         lost: dict[str, errors.BackstayError] = {}
         for epoch, last in {entry.epoch: entry for entry in sent}.items():
             try:
-                self._create_slots(epoch)
-                self.resent += restore_slots(self._repository, self._spool, epoch)
+                self._keep_slots(epoch)
             except errors.BackstayError as problem:
                 lost[last.name] = _loss(f"a key file in `keys/{epoch}/`", problem)
         for entry in sent:

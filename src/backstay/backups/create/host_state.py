@@ -356,11 +356,12 @@ class WriterState:
             for old in self._files(_MARK)[:-_MOST_MARKS]:
                 self._remove(old)
 
-    def require_seen(self, repository: Repository) -> None:
+    def require_seen(self, repository: Repository, only_lineage: str = "") -> None:
         """Raise `REPOSITORY_ROLLED_BACK` unless the root key, the trust and each newest manifest known to this host still exist."""
         self.require_same_trust(repository)
         for lineage, sequence, sha256 in self.seen_manifests():
-            require_seen(repository, lineage, sequence, sha256)
+            if only_lineage in ("", lineage):
+                require_seen(repository, lineage, sequence, sha256)
 
     def require_same_trust(self, repository: Repository) -> None:
         """As `require_seen`, for the root key and the trust alone."""

@@ -124,8 +124,8 @@ def reason_of(answer: HttpResponse) -> str:
 _KEYS_A_PAGE = 500  # even with the longest names, a page is below the size limit for answers
 
 
-def listed(requests: BucketRequests, folder: str) -> Iterator[tuple[str, int, datetime]]:
-    """(key, size, time) of every object in `folder`, also with unusual names. Raises `STORAGE_*`."""
+def listed(requests: BucketRequests, folder: str, after: str = "") -> Iterator[tuple[str, int, datetime]]:
+    """(key, size, time) of every object in `folder` after the key `after`, also with unusual names. Raises `STORAGE_*`."""
     token = ""
     while True:
         asked = {"encoding-type": "url", "list-type": "2", "max-keys": str(_KEYS_A_PAGE)}
@@ -133,6 +133,8 @@ def listed(requests: BucketRequests, folder: str) -> Iterator[tuple[str, int, da
             asked["prefix"] = f"{folder}/"
         if token:
             asked["continuation-token"] = token
+        elif after:
+            asked["start-after"] = after
         query = "&".join(f"{name}={quote(asked[name], safe='-_.~')}" for name in sorted(asked))
         answer = requests.ask("GET", "", query)
         if answer.status != 200:

@@ -121,8 +121,6 @@ class S3Options:
 class S3BlobStore(ObjectBlobStore):
     """Objects below a prefix of one bucket."""
 
-    lists_from_offset = True
-
     def __init__(self, options: S3Options) -> None:
         at = f" at {options.endpoint}" if options.endpoint else ""
         self._relay: Relay | None = None
@@ -199,7 +197,7 @@ class S3BlobStore(ObjectBlobStore):
         try:
             yield from list(super()._objects(folder, after))
         except errors.StorageNameUnreadable:
-            yield from listed(self._requests, folder)
+            yield from listed(self._requests, folder, after)
 
 
 def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:

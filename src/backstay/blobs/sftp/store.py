@@ -32,6 +32,7 @@ from backstay.blobs.interface import (
     exists,
     is_in_finished_folder,
     is_name,
+    may_contain,
     not_found,
     pieces,
     sorted_by_name,
@@ -57,7 +58,9 @@ class SftpStore:
         return self._connection.location
 
     def features(self) -> Features:
-        return Features(reads_ranges=Answer.YES, lists_at_once=Answer.YES, reads_at_once=READS_AT_ONCE)
+        return Features(
+            reads_ranges=Answer.YES, lists_at_once=Answer.YES, reads_at_once=READS_AT_ONCE, lists_whole_folders=True
+        )
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         final = self._path(name)
@@ -103,7 +106,10 @@ class SftpStore:
         return _blob(name, attributes)
 
     def list(self, prefix: str = "") -> Sequence[Blob]:
-        return sorted_by_name(self._connection.run(self._walk(self._root, "", prefix), ""))
+        return self.list_after(prefix, "")
+
+    def list_after(self, prefix: str, after: str) -> Sequence[Blob]:
+        return sorted_by_name(self._connection.run(self._walk(self._root, "", prefix, after), ""))
 
     def delete(self, name: str) -> None:
         self._connection.run(self._remove(name), name)
@@ -203,7 +209,7 @@ class SftpStore:
             with contextlib.suppress(asyncssh.SFTPError):  # it is not empty
                 await client.rmdir(str(PurePosixPath(path).parent))
 
-    async def _walk(self, directory: PurePosixPath, above: str, prefix: str) -> Sequence[Blob]:
+    async def _walk(self, directory: PurePosixPath, above: str, prefix: str, after: str) -> Sequence[Blob]:
         client = await self._connection.client()
         blobs: builtins.list[Blob] = []
         async for entry in client.scandir(str(directory)):
@@ -213,12 +219,12 @@ class SftpStore:
                 continue
             if stat.S_ISDIR(mode):
                 below = f"{name}/"
-                if below.startswith(prefix) or prefix.startswith(below):
+                if may_contain(below, prefix, after):
                     try:
-                        blobs += await self._walk(self._root / name, below, prefix)
+                        blobs += await self._walk(self._root / name, below, prefix, after)
                     except NOTHING_THERE:  # an empty folder was removed, unless the whole store is gone
                         await client.stat(str(self._root))
-            elif name.startswith(prefix) and stat.S_ISREG(mode):
+            elif name > after and name.startswith(prefix) and stat.S_ISREG(mode):
                 blobs.append(_blob(name, entry.attrs))
         return blobs
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Sequence
 
-from backstay.blobs.interface import CHUNK_BYTES, BlobStore, Chunks, Content, observed
+from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, list_after, observed
 from backstay.blobs.wrappers.base import ForwardingStore
 from backstay.runtime.clock import Clock
 
@@ -50,6 +51,9 @@ class LimitedStore(ForwardingStore):
             else:
                 content = observed(content, self._upload.spend)
         return super().put(name, content, create_only=create_only)
+
+    def list_after(self, prefix: str, after: str) -> Sequence[Blob]:
+        return list_after(self._inner, prefix, after)
 
     def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
         for chunk in super().get(name, offset=offset, length=length):
