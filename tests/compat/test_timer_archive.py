@@ -120,7 +120,7 @@ def test_a_run_asks_a_bucket_little_and_a_run_without_changes_nothing(day: Day) 
         bucket.asked.clear()
         day.tick()
         methods = [method for method, _, _ in bucket.asked]
-        assert methods.count("PUT") == 1 and len(methods) <= 25
+        assert methods.count("PUT") == 1 and len(methods) <= 10
         bucket.asked.clear()
         day.hosts.timer()
         assert not bucket.asked

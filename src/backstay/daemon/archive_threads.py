@@ -14,6 +14,7 @@ from backstay import errors
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.status_findings import ARCHIVE_FAILING
+from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.follower import FollowerStatus, Intervals
 from backstay.backups.archive.service import ArchiveJob, keep_archive
 from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
@@ -51,6 +52,7 @@ class Archives(Closing):
         self._is_over = threading.Event()
         self._threads: dict[tuple[str, str], threading.Thread] = {}
         self._reports: dict[str, list[_Reports]] = {}
+        self._snapshots: dict[str, SharedSnapshot] = {}
         self._tell: dict[str, Callable[[Trouble], None]] = {}
         # Alerts have their own thread, because a slow receiver must not delay a follower.
         self._alerting = threading.Thread(target=self._alert, name="archive-alerts", daemon=True)
@@ -69,8 +71,10 @@ class Archives(Closing):
         `state` is the state directory of this host. `tell` sends the alert that is due, if any.
         """
         self._tell[cluster] = tell
-        for copy in copies:
-            if isinstance(copy, RepositoryCopy) and (cluster, copy.name) not in self._threads:
+        repositories = [copy for copy in copies if isinstance(copy, RepositoryCopy)]
+        for copy in repositories:
+            if (cluster, copy.name) not in self._threads:
+                self._snapshots.setdefault(cluster, SharedSnapshot(copy.tools.spill, len(repositories)))
                 reports = _Reports(cluster, copy.name, state, self._reporter, self._clock)
                 self._reports.setdefault(cluster, []).append(reports)
                 work = partial(with_known_values(self._work), copy, options, state, reports)
@@ -119,6 +123,7 @@ class Archives(Closing):
                     scratch=copy.tools.spill,
                     intervals=intervals,
                     state_directory=state,
+                    snapshot=self._snapshots[copy.cluster],
                 )
                 keep_archive(
                     job,

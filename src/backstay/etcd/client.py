@@ -5,6 +5,7 @@ It is thread-safe, but only one thread may use a given watch or snapshot stream;
 
 from __future__ import annotations
 
+from backstay.etcd.change_stream import ChangeStream  # synchronous only
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.methods import Method, Request, Response
 from backstay.etcd.messages.watch import WatchRequest
@@ -52,6 +53,10 @@ class Client(Closing):
             follows_progress,
         )  # fmt: skip
         return Watcher(self._caller, request)
+
+    def changes(self, start: int) -> ChangeStream:  # synchronous only
+        """Every change from revision `start` on, also after a long backlog. Unlike a watch, it ends with its connection."""
+        return ChangeStream(self._caller, start)
 
     def exchange(
         self,

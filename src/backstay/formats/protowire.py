@@ -14,6 +14,7 @@ absent depending on the message), and every error needs an offset. A general pro
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from backstay.errors import FormatError
 
@@ -89,6 +90,24 @@ def read_fields(data: bytes, start: int = 0, end: int | None = None) -> Iterator
         raw = bytes(data[position : position + length])
         position += length
         yield number, wire_type, raw if wire_type == BYTES else int.from_bytes(raw, "little")
+
+
+def whole_fields_end(data: bytes, limit: int) -> int:
+    """Where the last field of `data` ends that does not go beyond `limit`. `data` is the beginning of a message.
+
+    The fields must be numbers or have a length; the search ends at any other one.
+    """
+    end = 0
+    with suppress(FormatError):  # a number is cut short
+        while True:
+            tag, position = read_varint(data, end, limit)
+            number, position = read_varint(data, position, limit)
+            if tag & 7 == BYTES:
+                position += number
+            if position > limit or tag & 7 not in (BYTES, VARINT):
+                break
+            end = position
+    return end
 
 
 def signed64(value: int) -> int:

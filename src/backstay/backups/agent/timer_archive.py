@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -28,6 +28,7 @@ from backstay.backups.agent.destination import Stored
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import CopyOutcome
+from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.continuity import HistoryEndsError, OtherHistoryError
 from backstay.backups.archive.other_hosts import last_batch_after
 from backstay.backups.archive.root_backup import archive_directory, newest_root
@@ -171,20 +172,27 @@ class TimerArchive:
         jobs = {
             copy.name: partial(self._catch_up_in, copy, before[copy.name], look, prunes=prunes) for copy in self.copies
         }
-        return self.workers.work(jobs, _PATIENCE_SECONDS)
+        if not jobs:
+            return {}
+        with self._snapshot.held():
+            return self.workers.work(jobs, _PATIENCE_SECONDS)
+
+    @cached_property
+    def _snapshot(self) -> SharedSnapshot:
+        return SharedSnapshot(self.copies[0].tools.spill, len(self.copies))
 
     def _look(self) -> _Look:
-        from backstay.backups.archive.member_reader import newest_revision
+        from backstay.etcd.change_stream import newest_revision
         from backstay.etcd.client import Client
 
         time = self.clock.now()
         with Client(self.connect()) as client:
-            return _Look(time, newest_revision(client), client.maintenance.status().database_size_bytes)
+            return _Look(time, newest_revision(client.kv), client.maintenance.status().database_size_bytes)
 
     def _catch_up_in(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, *, prunes: bool) -> ArchiveReport:
         if look.revision == before.revision and not before.paused:  # without a request to the storage
             return replace(before, until=look.time)
-        with self._only_one(copy), copy.opened() as repository:
+        with self._only_one(copy), (copy.opened_for_changes or copy.opened)() as repository:
             state = copy.state_of(repository)
             root = newest_root(archive_directory(state.directory, copy.cluster))
             if root is None and not state.lineage(copy.cluster):  # a pod without a state would restart in every run
@@ -213,15 +221,20 @@ class TimerArchive:
             clock=self.clock,
             entropy=copy.tools.entropy,
             spill=copy.tools.spill,
+            snapshot=self._snapshot,
             seconds=_READING_SECONDS,
             prunes=prunes,
             pass_on=self.pass_on,
         )
         report = replace(before, waiting_bytes=status.waiting_bytes)
+        if status.known is None and not status.waiting:
+            reason = str(status.problem or "etcd has more changes than one run can read")
+            if status.revision == before.stuck_at:  # every later run would fail in the same way
+                raise HistoryEndsError(f"the changes after revision {status.revision} cannot be read: {reason}")
+            return replace(report, paused=reason, stuck_at=status.revision)
+        report = replace(report, stuck_at=0)
         if status.problem is not None or status.waiting:
             return replace(report, paused=str(status.problem or "the storage is too slow"))
-        if status.known is None:
-            return replace(report, paused="etcd has more changes than one run can read")
         if status.revision != before.revision:
             if status.until is not None:
                 self.extended.add(copy.name)

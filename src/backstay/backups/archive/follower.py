@@ -30,8 +30,10 @@ from backstay.runtime.quick_dataclass import dataclass
 
 __all__ = ["Follower", "FollowerStatus", "Intervals", "State"]
 
-_MOST_WRONG = 3
-"""After this many wrong answers in a row, a new backup is made."""
+_MOST_FAILED_READS = 3
+"""After this many failures at one revision, a new backup is made. Every later attempt would fail in the same way."""
+_UNREADABLE = (errors.EventsWrong, errors.MemberLags, errors.RequestRefused)
+"""etcd answers, but does not send the next changes."""
 _WITHOUT_SNAPSHOT = (
     errors.EndpointUnreachable,
     errors.NoHealthyEndpoint,
@@ -104,7 +106,7 @@ class Follower:
         self._next_backup_at = float("-inf")
         self._wasted_backups = 0
         self._backup_failure = ""
-        self._wrong = self._stored = 0
+        self._failed_reads = self._stored = 0
         self._until: datetime | None = None
 
     @property
@@ -152,7 +154,7 @@ class Follower:
                 raise
             except errors.BackstayError as problem:
                 self._problem = problem
-                self._wrong += problem.kind is errors.EVENTS_WRONG
+                self._failed_reads += isinstance(problem, _UNREADABLE)
                 self._clock.sleep(self._intervals.retry)
             report(self.status)
         if self._tail is not None:
@@ -200,9 +202,11 @@ class Follower:
             self._tail = self._start()
             return
         try:
-            if self._wrong >= _MOST_WRONG:
-                self._wrong = 0
-                raise HistoryEndsError("several times, etcd left out changes or sent changes twice")
+            if self._failed_reads >= _MOST_FAILED_READS:
+                self._failed_reads = 0
+                raise HistoryEndsError(
+                    f"the changes after revision {self._tail.end.revision} cannot be read: {self._problem}"
+                )
             self._follow(self._tail)
         except errors.TargetFull:
             # Old batches normally go after the next one is written. If they have taken its room, that would never happen.
@@ -261,7 +265,7 @@ class Follower:
         self._wasted_backups = 0
         self._backup_failure = ""
         if changes.records:
-            self._wrong = 0
+            self._failed_reads = 0
 
     def _cut_if_due(self, tail: Tail) -> None:
         now = self._clock.monotonic()

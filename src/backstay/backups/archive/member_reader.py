@@ -8,16 +8,17 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.continuity import HistoryEndsError, require_reached, require_same
 from backstay.backups.archive.intervals import Intervals
 from backstay.backups.archive.revision_times import MOST_NOTES, Seconds
 from backstay.backups.archive.root_backup import End, end_of
-from backstay.backups.archive.watch import FIRST_KEY, Watch
+from backstay.backups.archive.watch import Watch
+from backstay.etcd.change_stream import newest_revision
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.messages.watch import WatchCompacted
@@ -27,8 +28,6 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.text.values import Revision
 
-_NO_RESUME_SECONDS = 0.001
-"""This time is so short that a broken watch ends. A watch must not continue on another connection, whose history may differ."""
 _PATIENCE_SECONDS, _MOST_PATIENCE_SECONDS = 10.0, 320.0
 """How long a member may take to send the next changes. The time doubles after each failure."""
 _REVISIONS_A_SECOND = 100
@@ -42,16 +41,13 @@ class Changes(NamedTuple):
     seconds: Sequence[Pair]
 
 
-def newest_revision(client: Client) -> int:
-    """The newest revision that the cluster has, by a linearizable read."""
-    return int(client.kv.range(FIRST_KEY, keys_only=True, limit=1).header.revision)
-
-
 class Members(Closing):
     """The members of one cluster. Use it as a context manager, which closes the connection."""
 
-    def __init__(self, options: ConnectionOptions, clock: Clock, intervals: Intervals) -> None:
-        self._options = replace(options, watch_resume_seconds=_NO_RESUME_SECONDS)
+    def __init__(
+        self, options: ConnectionOptions, clock: Clock, intervals: Intervals, snapshot: SharedSnapshot
+    ) -> None:
+        self._options, self._snapshot = options, snapshot
         self._clock, self._intervals = clock, intervals
         self._number, self._patience_seconds = 0, _PATIENCE_SECONDS
         self._client: Client | None = None
@@ -95,7 +91,7 @@ class Members(Closing):
         """Begin to read before a backup is made, so that no second and no revision after its snapshot is missed."""
         self.close()
         try:
-            self._opened_at = newest_revision(self._connected())
+            self._opened_at = newest_revision(self._connected().kv)
         except errors.BackstayError:
             self._use_next()  # the backup tries all members, and reports what is wrong
         else:
@@ -136,10 +132,10 @@ class Members(Closing):
 
     def _read(self, end: End, seconds: float) -> Changes | None:
         noting, watch = self._noting(), self._watch
-        if watch is None or (end != self._end and watch.taken >= end.revision):
-            self._opened_at = newest_revision(self._connected())
+        if watch is None or watch.is_exhausted or (end != self._end and watch.taken >= end.revision):
+            self._opened_at = newest_revision(self._connected().kv)
             require_reached(self._opened_at, end)
-            watch = self._open(end.revision)
+            watch = self._open(end.revision, follows_snapshot=watch is not None and watch.is_exhausted)
         elif end != self._end:
             self._end = None
         was_proven = self._end is not None
@@ -185,9 +181,15 @@ class Members(Closing):
             watch.end(errors.MEMBER_LAGS.error(what, why=f"the last revision that etcd sent is {reached}"))
             self._patience_seconds = min(2 * self._patience_seconds, _MOST_PATIENCE_SECONDS)
 
-    def _open(self, start: int) -> Watch:
+    def _open(self, start: int, *, follows_snapshot: bool = False) -> Watch:
+        """A snapshot is always followed by a watch, so that one that does not help is not repeated."""
         self._close_watch()
-        self._watch, self._heard = Watch(self._connected(), start), (0, self._clock.monotonic())
+        client = self._connected()
+        if not follows_snapshot and self._snapshot.suits(client, start, self._opened_at):
+            self._watch = Watch(start, self._snapshot.portions(client, start, self._opened_at))
+        else:
+            self._watch = Watch.of_etcd(client, start)
+        self._heard = (0, self._clock.monotonic())
         return self._watch
 
     def _close_watch(self) -> None:
@@ -201,7 +203,7 @@ class Members(Closing):
 
     def _noting(self) -> Seconds:
         if self._seconds is None:
-            self._seconds = Seconds(partial(newest_revision, self._connected()), self._clock, self._intervals.poll)
+            self._seconds = Seconds(partial(newest_revision, self._connected().kv), self._clock, self._intervals.poll)
         return self._seconds
 
     def _connected(self) -> Client:

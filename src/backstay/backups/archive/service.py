@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.batch_writer import Cutter
 from backstay.backups.archive.daily_backup import DailyBackups
 from backstay.backups.archive.follower import Follower, FollowerStatus, Intervals
@@ -56,6 +57,8 @@ class ArchiveJob:
     scratch: Path
     intervals: Intervals | None = None
     state_directory: Path | None = None
+    snapshot: SharedSnapshot | None = None
+    """That of the other archives of this cluster."""
 
 
 def keep_archive(
@@ -76,7 +79,7 @@ def keep_archive(
     Raises the errors of opening the repository for the first time, and of the key and the state of this host.
     """
     intervals = job.intervals or Intervals()
-    with Members(job.options, clock, intervals) as members:
+    with Members(job.options, clock, intervals, job.snapshot or SharedSnapshot(job.scratch)) as members:
         while not is_stopped():
             with job.opened() as repository:
                 backups = _Backups(job, repository, job.state_of(repository), clock, entropy, backed_up, began)
@@ -92,6 +95,7 @@ def catch_up(
     clock: Clock,
     entropy: Entropy,
     spill: Path,
+    snapshot: SharedSnapshot,
     seconds: float,
     prunes: bool,
     pass_on: Callable[[Sequence[StoredRecord]], None],
@@ -99,7 +103,7 @@ def catch_up(
     """Follow the cluster until the archive has caught up. Raises as `Follower.catch_up` and `opened_follower` do."""
     trusted_key(repository, state)
     with (
-        Members(options, clock, Intervals()) as members,
+        Members(options, clock, Intervals(), snapshot) as members,
         opened_follower(
             repository,
             state,
@@ -264,7 +268,9 @@ def opened_follower(
         spool = Spool(directory, repository, is_pruned=is_of_timer)
         intervals = intervals or Intervals()
         with (
-            nullcontext(options) if isinstance(options, Members) else Members(options, clock, intervals) as members,
+            nullcontext(options)
+            if isinstance(options, Members)
+            else Members(options, clock, intervals, SharedSnapshot(spill)) as members,
             Sender(repository, spool, retry_seconds=5 * intervals.retry, check_seconds=intervals.batch) as sender,
         ):
             cutter = Cutter(

@@ -51,6 +51,8 @@ class ArchiveReport:
     is_abandoned: bool = False
     last_batch: int = 0
     """The second of the batch with `revision`; 0 if a backup has that revision."""
+    stuck_at: int = 0
+    """The revision after which the last run could not read etcd's changes; 0 if it has read them all."""
 
     def is_confirmed_by(self, archived: datetime | None) -> bool:
         """Whether a repository whose archive ends at `archived` still has the last batch."""
@@ -78,6 +80,7 @@ def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> N
         "restarts": [time.timestamp() for time in report.restarts],
         "other_batch": report.other_batch,
         "last_batch": report.last_batch,
+        "stuck_at": report.stuck_at,
         "looks": report.looks,
         "is_abandoned": report.is_abandoned,
     }
@@ -107,6 +110,7 @@ def _decode(value: Any) -> ArchiveReport:
         restarts=tuple(datetime.fromtimestamp(time, UTC) for time in value.get("restarts", ())),
         other_batch=str(value.get("other_batch", "")),
         last_batch=int(value.get("last_batch", 0)),
+        stuck_at=int(value.get("stuck_at", 0)),
         looks=tuple((int(second), int(revision)) for second, revision in value.get("looks", ())),
         is_abandoned=bool(value.get("is_abandoned")),
     )

@@ -2,25 +2,25 @@
 
 etcd sends each revision to a watch that has caught up before it answers the write, so no compaction can overtake such a watch
 (docs/decisions/0090). While the buffer is full, the thread waits, and the flow control of HTTP/2 makes etcd wait too. So a backlog
-of any size needs one watch and a few MiB. It must be one watch, because etcd reads the whole backlog for each new one.
+of any size needs a few MiB.
 """
 
 from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import closing
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.etcd.client import Client
-from backstay.etcd.messages.transactions import FROM_KEY
 from backstay.etcd.messages.watch import Event, EventType, WatchBatch
 from backstay.formats import mvcc
 from backstay.formats.mvcc import KeyValue
 from backstay.repository.records import StoredRecord
 from backstay.runtime.closeable import Closing
 
-FIRST_KEY = b"\0"
 BUFFER_BYTES = 4 << 20
 _RECORD_COST = 200
 """The memory of a record without its key and value."""
@@ -28,10 +28,27 @@ _WAITED_SECONDS, _GATHER_SECONDS = 0.001, 0.05
 """After the thread had to wait for a response, it lets the next ones gather: waking up costs more than a revision."""
 
 
-class Watch(Closing):
-    """All records from revision `start` on. A compaction may have removed the records of `start` itself."""
+class Portion(NamedTuple):
+    """Records in etcd's order. After one that `is_fragment`, more records of its last revision may follow."""
 
-    def __init__(self, client: Client, start: int, *, buffer_bytes: int = BUFFER_BYTES) -> None:
+    records: Sequence[StoredRecord]
+    is_fragment: bool
+
+
+class Watch(Closing):
+    """All records from revision `start` on. A compaction may have removed the records of `start` itself.
+
+    `cancel` interrupts a wait for the next of the `portions`.
+    """
+
+    def __init__(
+        self,
+        start: int,
+        portions: Generator[Portion, None, None],
+        cancel: Callable[[], None] = lambda: None,
+        *,
+        buffer_bytes: int = BUFFER_BYTES,
+    ) -> None:
         self.start = start
         self.taken = start - 1
         """The last revision that `take` has returned."""
@@ -39,14 +56,24 @@ class Watch(Closing):
         """How many responses with events have arrived."""
         self.problem: BaseException | None = None
         """Why the watch has ended; None while it stands."""
-        self._buffer_bytes, self._numbering = buffer_bytes, Numbering()
+        self._buffer_bytes, self._cancel, self._has_read_all = buffer_bytes, cancel, False
         self._last, self._is_last_whole, self._puts = start, False, set[bytes]()
         self._partial = list[StoredRecord]()
         self._buffer, self._size = list[StoredRecord](), 0
         self._changed = threading.Condition()
-        # `sealed`, because backups of an encrypted store have the encrypted values too.
-        self._watcher = client.watch(FIRST_KEY, range_end=FROM_KEY, start_revision=start, fragment=True, sealed=True)
-        threading.Thread(target=self._run, name="backstay-watch", daemon=True).start()
+        threading.Thread(target=self._run, args=(portions,), name="backstay-watch", daemon=True).start()
+
+    @classmethod
+    def of_etcd(cls, client: Client, start: int, *, buffer_bytes: int = BUFFER_BYTES) -> Watch:
+        """The watch of a running etcd, which stands until it is closed or fails."""
+        changes = client.changes(start)
+        return cls(start, _portions_of(changes), changes.cancel, buffer_bytes=buffer_bytes)
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether the portions have ended, as those of a snapshot do, and all whole revisions were taken."""
+        with self._changed:
+            return self._has_read_all and not self._buffer
 
     def take(self, seconds: float) -> list[StoredRecord]:
         """The whole revisions that arrive within `seconds`, or as many as fill the buffer.
@@ -54,7 +81,7 @@ class Watch(Closing):
         If the watch has ended, this returns the rest of the buffer, and then raises `problem`.
         """
         with self._changed:
-            self._changed.wait_for(lambda: self._size >= self._buffer_bytes or self.problem is not None, seconds)
+            self._changed.wait_for(self._has_no_more_for_now, seconds)
             records, self._buffer, self._size = self._buffer, [], 0
             self._changed.notify_all()
             if records:
@@ -68,25 +95,29 @@ class Watch(Closing):
         with self._changed:
             self.problem = self.problem or problem
             self._changed.notify_all()
-        self._watcher.cancel()
+        self._cancel()
 
     def close(self) -> None:
         """End the watch. Idempotent."""
         self.end(errors.STREAM_BROKEN.error("the archive has stopped watching etcd for changes"))
 
-    def _run(self) -> None:
+    def _has_no_more_for_now(self) -> bool:
+        return self._size >= self._buffer_bytes or self._has_read_all or self.problem is not None
+
+    def _run(self, portions: Generator[Portion, None, None]) -> None:
         try:
-            asked_at = time.monotonic()
-            for response in self._watcher:
-                has_waited = time.monotonic() - asked_at > _WAITED_SECONDS
-                if response.events:
+            with closing(portions):
+                for portion in portions:
                     self.responses += 1
-                    self._add(self._whole_revisions(response))
-                if has_waited and not response.is_fragment:
-                    time.sleep(_GATHER_SECONDS)
-                asked_at = time.monotonic()
+                    self._add(self._whole_revisions(portion))
+                    if self.problem is not None:
+                        return
         except Exception as problem:  # any error: `take` raises it in the thread of the follower
             self.end(problem)
+        else:
+            with self._changed:
+                self._has_read_all = True
+                self._changed.notify_all()
 
     def _add(self, records: list[StoredRecord]) -> None:
         with self._changed:
@@ -96,16 +127,16 @@ class Watch(Closing):
                 self._changed.notify_all()
                 self._changed.wait_for(lambda: self._size < self._buffer_bytes or self.problem is not None)
 
-    def _whole_revisions(self, response: WatchBatch) -> list[StoredRecord]:
-        """The revisions that `response` completes. A fragment may end in the middle of a revision."""
+    def _whole_revisions(self, portion: Portion) -> list[StoredRecord]:
+        """The revisions that `portion` completes. A fragment may end in the middle of a revision."""
         whole = list[StoredRecord]()
-        for record in self._numbering.records(response.events):
+        for record in portion.records:
             if record.main == self._last + 1:
                 whole += self._partial
                 self._last, self._is_last_whole, self._puts, self._partial = record.main, False, set(), []
             self._require_next(record)
             self._partial.append(record)
-        if not response.is_fragment:
+        if not portion.is_fragment:
             whole += self._partial
             self._is_last_whole, self._partial = True, []
         return whole
@@ -127,6 +158,18 @@ class Watch(Closing):
 #
 # An event does not contain its sub revision. etcd numbers the changes of a transaction in the order in which it sends them, so the
 # place of an event in its revision is the sub revision.
+
+
+def _portions_of(batches: Iterable[WatchBatch]) -> Generator[Portion, None, None]:
+    numbering = Numbering()
+    asked_at = time.monotonic()
+    for batch in batches:
+        has_waited = time.monotonic() - asked_at > _WAITED_SECONDS
+        yield Portion(list(numbering.records(batch.events)), batch.is_fragment)
+        has_caught_up = not batch.is_fragment and batch.events[-1].item.mod_revision >= batch.header.revision
+        if has_waited and has_caught_up:
+            time.sleep(_GATHER_SECONDS)
+        asked_at = time.monotonic()
 
 
 class Numbering:

@@ -13,19 +13,19 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.backups.archive.watch import Watch
+from backstay.etcd.change_stream import FIRST_KEY
 from backstay.etcd.client import Client
-from backstay.etcd.messages.transactions import FROM_KEY
-from backstay.etcd.messages.watch import EventType
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.formats.mvcc import decode_key_value
 from backstay.repository.records import StoredRecord
 
-_FIRST_KEY = b"\0"
 _HEARTBEATS = tuple(prefix + name for prefix in KUBERNETES_PREFIXES for name in (b"leases/", b"events/"))
 """Most changes are of these keys, and none of them matters here."""
 _MOST_REVISIONS = 100_000
 """etcd reads a whole backlog into its memory. Beyond this, a list of the namespaces costs less."""
 _PATIENCE_SECONDS = 5.0
+_POLL_SECONDS = 0.01
 
 
 class Change(NamedTuple):
@@ -57,7 +57,7 @@ class Changes:
         if revision < self._since or revision - self._until > _MOST_REVISIONS:
             return None
         if self._until < revision:
-            with suppress(errors.RevisionCompacted):
+            with suppress(errors.RevisionCompacted, errors.EventsWrong):  # a restore may have raised the revision
                 self._watch(client, self._until, revision)
         return [change for change in self._found if change.revision <= revision] if self._until >= revision else None
 
@@ -69,20 +69,8 @@ class Changes:
 
     def _watch(self, client: Client, after: int, revision: int) -> None:
         """Watch all keys: each revision changes one, so the end is known without asking for the progress."""
-        client.kv.range(_FIRST_KEY, revision=after, count_only=True)  # a watch may miss the deletions at a compaction
+        client.kv.range(FIRST_KEY, revision=after, count_only=True)  # a watch may miss the deletions at a compaction
         deadline = time.monotonic() + _PATIENCE_SECONDS
-        found: list[Change] = []
-        reached = after
-        with client.watch(_FIRST_KEY, range_end=FROM_KEY, start_revision=after + 1, fragment=True) as watcher:
-            while (left := deadline - time.monotonic()) > 0:
-                if (batch := watcher.poll(left)) is None:
-                    continue
-                for kind, item, _ in batch.events:
-                    if item.mod_revision > reached + 1:
-                        return  # a restore has raised the revision
-                    reached = item.mod_revision
-                    if not item.key.startswith(_HEARTBEATS):
-                        found.append(Change(reached, item.key, 0 if kind is EventType.DELETE else item.version))
-                if reached >= revision and not batch.is_fragment:
-                    self._add(found, after + 1, reached)
-                    return
+        with Watch.of_etcd(client, after + 1) as watch:
+            while watch.taken < revision and time.monotonic() < deadline:
+                self.add_archived(watch.take(_POLL_SECONDS))

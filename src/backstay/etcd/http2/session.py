@@ -60,6 +60,15 @@ class Call:
         self.untold = 0
         """The number of received bytes for which no WINDOW_UPDATE was sent yet."""
         self.has_headers = False
+        self.window = 0
+        """The window of this call, if it is wider than that of the connection's other calls."""
+        self.at_second_answer: bytes | None = None
+        """A message to send as soon as the server's second message begins."""
+
+    def read_in_pieces(self, *, at_second_answer: bytes | None = None) -> None:
+        """Deliver the data of a message as it arrives, and then `END_OF_MESSAGE`. Call this before the first request."""
+        self.reader = PieceReader()
+        self.at_second_answer = at_second_answer
 
     def deliver(self, messages: list[bytes]) -> None:
         """Pass on complete messages."""
@@ -87,6 +96,7 @@ class Session:
         self._next_stream = 1
         self._most_calls = 1 << 31
         self._window = self._first_window = _DEFAULT_WINDOW
+        self._call_window = CALL_WINDOW
         self._largest_frame = frames.LARGEST_FRAME
         self._rest = b""
         self._untold = 0
@@ -121,6 +131,18 @@ class Session:
         """The caller has taken messages of `size` bytes, so the server may send more."""
         call.unread -= size
         self._widen(call)
+
+    def narrow_windows(self, size: int) -> None:
+        """Give every call a window of only `size` bytes, so that many calls can wait to be read."""
+        if size < self._call_window:
+            self._call_window = size
+            self.out += frames.settings({frames.INITIAL_WINDOW_SIZE: size})
+
+    def widen_window(self, call: Call) -> None:
+        """Give a call the usual window again, after `narrow_windows`."""
+        if self._call_window < CALL_WINDOW and not call.window and call.stream in self._calls:
+            call.window = CALL_WINDOW
+            self.out += frames.window_update(call.stream, CALL_WINDOW - self._call_window)
 
     def cancel(self, call: Call) -> None:
         """End a call that the client no longer needs. It may have ended already."""
@@ -329,10 +351,14 @@ class Session:
             call.reader.complete = []
             call.unread += sum(map(len, messages))
             call.deliver(messages)
+            if call.at_second_answer is not None and call.reader.has_begun_second and call.stream in self._calls:
+                message, call.at_second_answer = call.at_second_answer, None
+                self.send(call, message, is_last=False)
 
     def _widen(self, call: Call) -> None:
         """Allow the server to send more, unless the caller still has many messages to read."""
-        if call.untold >= CALL_WINDOW // 4 and call.unread < CALL_WINDOW and call.stream in self._calls:
+        window = call.window or self._call_window
+        if call.untold >= window // 4 and call.unread < window and call.stream in self._calls:
             self.out += frames.window_update(call.stream, call.untold)
             call.untold = 0
 
@@ -369,6 +395,7 @@ def _number(payload: memoryview) -> int:
 
 
 PREFIX_BYTES = 5
+END_OF_MESSAGE = b""
 
 
 def framed(message: bytes) -> bytes:
@@ -378,6 +405,9 @@ def framed(message: bytes) -> bytes:
 
 class MessageReader:
     """Collects messages from the data of one call."""
+
+    has_begun_second = False
+    """Whether data of a second message has arrived. Only a `PieceReader` tells."""
 
     def __init__(self) -> None:
         self.complete: list[bytes] = []
@@ -416,3 +446,22 @@ class MessageReader:
             if not self._missing:
                 self.complete.append(b"".join(self._parts))
                 self._parts = []
+
+
+class PieceReader(MessageReader):
+    """Passes on the pieces of each message, and then `END_OF_MESSAGE`. So a message of any size needs only the call's window."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._ended = 0
+
+    def take(self, data: memoryview) -> None:
+        earlier = len(self.complete)
+        super().take(data)
+        last_pieces = self.complete[earlier:]
+        self.complete[earlier:] = [piece for last in last_pieces for piece in (last, END_OF_MESSAGE)]
+        self._ended += len(last_pieces)
+        if piece := b"".join(self._parts):
+            self.complete.append(piece)
+        self._parts = []
+        self.has_begun_second = self._ended + (self._missing > 0) >= 2

@@ -144,7 +144,7 @@ class WatchPosition:
         `REQUEST_REFUSED` if etcd has cancelled the watch.
         """
         if response.canceled:
-            raise self._cancelled(response, endpoint)
+            raise cancellation_error(response, endpoint, self._next)
         if response.created:
             self._watch_id = response.watch_id
             if self._next == 0:
@@ -186,15 +186,19 @@ class WatchPosition:
         self._delivered_of_next += repeated
         return events[repeated:]
 
-    def _cancelled(self, response: rpc.WatchResponse, endpoint: Endpoint) -> errors.BackstayError:
-        reason, where = response.cancel_reason, str(endpoint)
-        if response.compact_revision or _COMPACTED in reason:
-            why = f"etcd was compacted at revision {response.compact_revision}"
-            return WatchCompacted(
-                f"the watch needs revision {self._next}, which is compacted",
-                where=where, why=why, compact_revision=Revision(response.compact_revision), wanted=self._next,
-            )  # fmt: skip
-        return translate_text(StatusCode.UNKNOWN, reason or "etcd gave no reason", endpoint, doing="the watch")
+
+def cancellation_error(response: rpc.WatchResponse, endpoint: Endpoint, wanted: Revision) -> errors.BackstayError:
+    """The error of a watch that etcd has cancelled when it needed the revision `wanted`."""
+    reason = response.cancel_reason
+    if response.compact_revision or _COMPACTED in reason:
+        return WatchCompacted(
+            f"the watch needs revision {wanted}, which is compacted",
+            where=str(endpoint),
+            why=f"etcd was compacted at revision {response.compact_revision}",
+            compact_revision=Revision(response.compact_revision),
+            wanted=wanted,
+        )
+    return translate_text(StatusCode.UNKNOWN, reason or "etcd gave no reason", endpoint, doing="the watch")
 
 
 class WatchCompacted(errors.RevisionCompacted):

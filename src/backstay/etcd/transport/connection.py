@@ -84,6 +84,17 @@ class Connection:
             self._session.taken(call, size)
         self._flush()
 
+    def narrow_windows(self, size: int) -> None:
+        """Give every call a window of only `size` bytes. The server learns of it with the next message."""
+        with self._lock:
+            self._session.narrow_windows(size)
+
+    def widen_window(self, call: RunningCall) -> None:
+        """Give a call the usual window again."""
+        with self._lock:
+            self._session.widen_window(call)
+        self._flush()
+
     def cancel(self, call: RunningCall) -> None:
         """End a call."""
         if self.is_inherited:

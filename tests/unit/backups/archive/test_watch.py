@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 from unittest.mock import patch
@@ -11,6 +13,7 @@ import pytest
 
 from backstay import errors
 from backstay.backups.archive import member_reader
+from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.continuity import OtherHistoryError
 from backstay.backups.archive.intervals import Intervals
 from backstay.backups.archive.root_backup import end_of
@@ -24,6 +27,7 @@ from backstay.repository.records import StoredRecord
 from backstay.runtime.clock import SystemClock
 from backstay.text.values import ClusterId, LeaseId, MemberId, Revision
 
+NO_SNAPSHOT = SharedSnapshot(Path())
 HEADER = Header(ClusterId(1), MemberId(1), Revision(9), 1)
 
 
@@ -41,21 +45,23 @@ class Relay:
 
     def __init__(self, events: Sequence[Event], size: int, newest: int) -> None:
         self._events, self._size = events, size
+        self._is_cancelled = threading.Event()
         self.kv = SimpleNamespace(range=lambda *_, **__: SimpleNamespace(header=SimpleNamespace(revision=newest)))
 
-    def watch(self, *_: Any, **__: Any) -> Relay:
+    def changes(self, *_: Any, **__: Any) -> Relay:
         return self
 
     def close(self) -> None:
         pass
 
     def cancel(self) -> None:
-        pass
+        self._is_cancelled.set()
 
     def __iter__(self) -> Iterator[WatchBatch]:
         for start in range(0, len(self._events), self._size):
             stop = start + self._size
             yield WatchBatch(HEADER, tuple(self._events[start:stop]), stop < len(self._events))
+        self._is_cancelled.wait()  # a watch stands
 
 
 def seen(events: Sequence[Event], newest: int = 8, size: int = 100) -> list[StoredRecord]:
@@ -63,7 +69,9 @@ def seen(events: Sequence[Event], newest: int = 8, size: int = 100) -> list[Stor
     end, found = end_of(5, Numbering().records(HISTORY[:1])), list[StoredRecord]()
     with (
         patch.object(member_reader, "Client", lambda _: Relay(events, size, newest)),
-        member_reader.Members(ConnectionOptions.of(["127.0.0.1:1"]), SystemClock(), Intervals()) as cluster,
+        member_reader.Members(
+            ConnectionOptions.of(["127.0.0.1:1"]), SystemClock(), Intervals(), NO_SNAPSHOT
+        ) as cluster,
     ):
         while end.revision < newest or not found:
             if (changes := cluster.read(end, 0.01)) and changes.records:
@@ -109,5 +117,5 @@ def test_a_lower_revision_is_another_history() -> None:
 
 
 def test_a_revision_is_taken_only_when_its_last_fragment_has_come() -> None:
-    with Watch(cast(Client, Relay(HISTORY, 3, 8)), 5, buffer_bytes=1) as watch:
+    with Watch.of_etcd(cast(Client, Relay(HISTORY, 3, 8)), 5, buffer_bytes=1) as watch:
         assert [[record.main for record in watch.take(30)] for _ in range(2)] == [[5, 6], [7, 7, 8]]

@@ -1,0 +1,143 @@
+"""Reads a long backlog from a snapshot, where that costs etcd less than watches do. A snapshot has the same history.
+
+etcd blocks all writes while it reads a backlog for a watch. A snapshot blocks none, but it sends the whole database.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Generator, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.backups.archive.watch import Portion
+from backstay.durable import DurableFile, Held, LocalDisk, translated
+from backstay.durable.nameless_file import NamelessFile
+from backstay.etcd.change_stream import FIRST_KEY, PART_REVISIONS
+from backstay.etcd.client import Client
+from backstay.formats import mvcc
+from backstay.repository.records import StoredRecord
+from backstay.telemetry import SilentProgress
+from backstay.telemetry.log import describe_failure
+from backstay.text.values import Revision
+
+if TYPE_CHECKING:
+    from backstay.snapshot.opened import OpenedStore
+
+_log = logging.getLogger(__name__)
+
+_REVISION_COST = 2048
+"""To send one revision to a watch costs etcd about as much as so many bytes of a snapshot."""
+_COMPARISON_COST = 128
+"""The same for comparing one revision with one watch, which etcd does for all pairs while it blocks writes."""
+_PORTION_BYTES = 256 << 10
+
+
+def is_snapshot_cheaper(revisions: int, database_bytes: int, readers: int) -> bool:
+    """Whether one snapshot costs etcd less than watches, if each of the `readers` lacks so many `revisions`."""
+    parts = revisions // PART_REVISIONS
+    return parts > 0 and database_bytes < readers * revisions * (_REVISION_COST + parts * _COMPARISON_COST)
+
+
+class SharedSnapshot:
+    """One snapshot for the archives of a cluster in all its repositories, which usually lack the same revisions.
+
+    The file has no name, and is in memory or on the disk of `scratch`. It is deleted when nobody holds it any more.
+    """
+
+    def __init__(self, scratch: Path, readers: int = 1) -> None:
+        self._scratch = scratch
+        self._readers = readers
+        self._file: NamelessFile | None = None
+        self._revision = 0
+        self._holders = 0
+        self._counting = threading.Lock()
+        self._saving = threading.Lock()
+
+    @contextmanager
+    def held(self) -> Iterator[None]:
+        """Keep the snapshot, if one is saved, for the readers that come later in the block."""
+        with self._counting:
+            self._holders += 1
+        try:
+            yield
+        finally:
+            with self._counting:
+                self._holders -= 1
+                if not self._holders and self._file is not None:
+                    self._file.close()
+                    self._file, self._revision = None, 0
+
+    def suits(self, client: Client, start: int, newest: int) -> bool:
+        """Whether the revisions from `start` on should come from a snapshot. If etcd does not tell, they come from watches."""
+        if not is_snapshot_cheaper(newest - start, 0, self._readers):
+            return False
+        try:
+            client.kv.range(FIRST_KEY, revision=Revision(start), count_only=True)  # fails if it is compacted
+            return is_snapshot_cheaper(newest - start, client.maintenance.status().database_size_bytes, self._readers)
+        except errors.BackstayError:
+            return False
+
+    def portions(self, client: Client, start: int, newest: int) -> Generator[Portion, None, None]:
+        """The records from `start` on. After a failure they just end, because a watch can read the rest, or tell what is wrong."""
+        try:
+            with self.held(), self._opened(client, start, newest) as store:
+                if store.compact_revision <= start:
+                    yield from _portions_of(store, start)
+        except errors.BackstayError as problem:
+            _log.info("the backlog was not read from a snapshot: %s", describe_failure(problem))
+
+    def _opened(self, client: Client, start: int, newest: int) -> OpenedStore:
+        from backstay.snapshot.opened.open import open_nameless
+
+        with self._saving:
+            if self._file is not None and self._revision > start:
+                return open_nameless(self._file.fileno())
+            _log.info("reading the revisions %d to %d from a snapshot", start, newest)
+            with ExitStack() as on_failure:
+                file = on_failure.enter_context(_saved(client, self._scratch))
+                store = on_failure.enter_context(open_nameless(file.fileno()))
+                if store.revision < newest:  # a balancer has chosen another member, or the database file was replaced
+                    raise errors.SNAPSHOT_INVALID.error("etcd has sent a snapshot that lacks its newest writes")
+                on_failure.pop_all()
+            if self._file is not None:
+                self._file.close()
+            self._file, self._revision = file, store.revision
+            return store
+
+
+def _saved(client: Client, scratch: Path) -> NamelessFile:
+    """A snapshot whose SHA-256 is right. No member is asked for a hash, which would block writes; a watch proves no more."""
+    from backstay.snapshot.save.stream import receive
+
+    with translated(scratch), ExitStack() as on_failure:
+        nameless = on_failure.enter_context(NamelessFile(scratch))
+        with client.maintenance.snapshot() as chunks:
+            receive(
+                chunks,
+                DurableFile(LocalDisk(), Held(nameless.path, nameless.fileno())),
+                SilentProgress(),
+                where=str(client.options.endpoints[0]),
+                size_known=lambda size: nameless.require(size, "the snapshot", can_wait=True),
+            )
+        on_failure.pop_all()
+    return nameless
+
+
+def _portions_of(store: OpenedStore, start: int) -> Iterator[Portion]:
+    records: list[StoredRecord] = []
+    size = 0
+    for element, value in store.elements(start):
+        if size >= _PORTION_BYTES:
+            yield Portion(records, is_fragment=True)
+            records, size = [], 0
+            store.release()  # each reader would keep its own mapped pages
+        # A record without a key only raises the revision, and no watch sends it.
+        if key := mvcc.decode_key_value(value).key:
+            main, sub, is_deletion = mvcc.decode_revision(element)
+            records.append(StoredRecord(key, main, sub, is_deletion, value))
+            size += len(value)
+    yield Portion(records, is_fragment=False)
