@@ -54,8 +54,18 @@ class Site:
         alert = f"/bin/sh -c '/bin/cat >> {self._alerts}'"
         return self.cli.run(*words, BACKSTAY_CONFIG=str(self._config), BACKSTAY_ALERT=alert, PATH="")
 
+    def configure(self, line: str) -> None:
+        self._config.write_text(f"{self._config.read_text()}{line}\n")
+
     def back_up(self) -> None:
         assert self.run("backup") == 0, self.cli.err
+
+    def require_backup_of_majority(self) -> None:
+        """A backup is stored with the right value, and reports the member that differs."""
+        assert self.run("backup") == 3, self.cli.err
+        assert "differs from that of the others" in self.cli.err
+        assert self.run("get", "near", "/value") == 0, self.cli.err
+        assert VALUE.decode() in self.cli.out
 
     def look(self) -> list[str]:
         """Let the timer run when the next look is due. Returns what the watch has found about the hashes."""
@@ -122,8 +132,7 @@ def test_a_changed_value_is_reported_after_three_compactions(site: Site, changed
     assert "[hashes-differ]" in site.alerts()
     site.run("status")
     assert ("[backup-diverged]" in site.cli.out) == (changed == "one"), site.cli.out
-    assert site.run("backup") == 4
-    assert "members-disagree" in site.cli.err
+    site.require_backup_of_majority()
     assert site.cluster.computed_hashes() == 0
 
 
@@ -138,17 +147,17 @@ def test_the_report_outlasts_a_restart_and_ends_with_a_repair_and_a_new_backup(s
     assert found
     site.restart("one")
     assert site.look() == found
-    assert site.run("backup") == 4
+    site.require_backup_of_majority()
 
     site.put_value("one")
     for _ in range(3):
         site.cluster.compact()
         found = site.look()
     assert found == []
-    assert "backup-diverged" in site.cli.out
+    assert "member-outvoted" in site.cli.out
     site.back_up()
     site.run("status")
-    assert "backup-diverged" not in site.cli.out
+    assert "member-outvoted" not in site.cli.out and "backup-diverged" not in site.cli.out
 
 
 def test_a_rolling_restart_and_a_learner_cause_no_alarm_and_no_pause(site: Site, start_etcd: StartEtcd) -> None:
@@ -185,8 +194,7 @@ def test_without_new_compactions_the_members_compute_their_hashes_once_a_day(
         assert site.cluster.computed_hashes() == 2
     monkeypatch.setattr(hash_history, "DUE_AFTER_SECONDS", 0)
     site.change_value("three")
-    assert site.run("backup") == 4
-    assert "members-disagree" in site.cli.err
+    site.require_backup_of_majority()
 
 
 @pytest.mark.parametrize("peer", peers.each_release(sorted(set(peers.VERSIONS) - set(STORING))), indirect=True)
@@ -198,5 +206,37 @@ def test_a_release_without_stored_hashes_is_still_compared(site: Site, monkeypat
         assert site.cluster.computed_hashes() == 2
     monkeypatch.setattr(hash_history, "DUE_AFTER_SECONDS", 0)
     site.change_value("two")
+    site.require_backup_of_majority()
+
+
+@pytest.mark.parametrize("changed", ["one", "three"], ids=["the member of this host", "another member"])
+def test_a_member_that_differs_stops_neither_the_backups_nor_the_archive(
+    site: Site, monkeypatch: pytest.MonkeyPatch, changed: str
+) -> None:
+    """The last revision is the one that differs, so the archive cannot prove its history on that member."""
+    monkeypatch.setattr(sys.modules[save.__module__], "_QUICKLY_HASHED_BYTES", 1 << 30)
+    site.configure('keep_changes = "7d"')
+    site.change_value(changed)
+    site.require_backup_of_majority()
+    with client_of(site.cluster.members["one"]) as client:
+        client.kv.put(b"/later", b"archived")
+    site.run("run", "--once")
+    site.run("status")
+    assert "[member-outvoted]" in site.cli.out and "Paused" not in site.cli.out
+    assert "[member-outvoted]" in site.alerts()
+    site.run("list", "near", "-o", "json")
+    assert len(json.loads(site.cli.out)) == 1
+    restored = site.cli.directory / "restored.db"
+    site.run("restore", "near", "--to", restored)
+    assert all(value in restored.read_bytes() for value in (b"archived", VALUE))
+
+
+def test_three_members_that_all_differ_get_no_backup(site: Site) -> None:
+    site.change_value("one")
+    member = site.cluster.members["two"]
+    member.stop()
+    database = member.data_dir / "member/snap/db"
+    database.write_bytes(database.read_bytes().replace(VALUE, VALUE.title()))
+    site.cluster.start()
     assert site.run("backup") == 4
     assert "members-disagree" in site.cli.err

@@ -51,6 +51,7 @@ from backstay.resolve.manual_etcd import configuration_in_use, remember_start
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.running_history import has_other_history
 from backstay.runtime.workers import ThreadedWorkers, outcome
+from backstay.snapshot.save.majority import with_majority_first
 from backstay.telemetry import Reporter, SilentReporter
 
 if TYPE_CHECKING:
@@ -356,7 +357,9 @@ class AgentRun(BaseRun):
         return configured_connection(self._cluster, self._options.connection, self._access.environment)
 
     def _reach(self) -> ConnectionOptions:
-        return reach(self._options.ask_password(self._connection()), root=host_root(self._access.environment)).options
+        connection = self._options.ask_password(self._connection())
+        options = reach(connection, root=host_root(self._access.environment)).options
+        return options if self._options.connection.names_etcd else with_majority_first(options, self._state)
 
     @contextmanager
     def _read_cluster(self, options: ConnectionOptions) -> Iterator[ReadCluster]:

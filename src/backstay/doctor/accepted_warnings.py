@@ -11,6 +11,7 @@ NEVER_ACCEPTED = {
         *("backup-failing", "attempt-failed", "run-killed", "unit-failed", "host-silent", "trouble-open"),
         *("copy-behind", "copy-unreachable", "archive-behind", "archive-failing"),
         *("backup-unreadable", "backup-incomplete", "backup-diverged", "keys-changed", "snapshot-stale"),
+        "member-outvoted",
     ),
     "it reports lost data": (
         *("history-break", "keys-gone", "backup-ahead", "backup-uncompared"),

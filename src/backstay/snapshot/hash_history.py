@@ -60,6 +60,11 @@ class HashHistory:
         last = self.members.get(hex_id(member))
         return last is None or last.differs or not 0 <= now - last.time < DUE_AFTER_SECONDS
 
+    def differs(self, member: MemberId) -> bool:
+        """Whether the last comparison of `member` has shown a difference."""
+        last = self.members.get(hex_id(member))
+        return last is not None and last.differs
+
     def is_new(self, member: MemberId, revision: int) -> bool:
         """Whether `member` was not yet compared at `revision` or later."""
         last = self.members.get(hex_id(member))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Mapping, Sequence
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
@@ -26,6 +27,7 @@ from backstay.repository.archive.notes import Pair
 from backstay.repository.records import StoredRecord
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
+from backstay.snapshot.save.majority import with_majority_first
 from backstay.text.values import Revision
 
 _PATIENCE_SECONDS, _MOST_PATIENCE_SECONDS = 10.0, 320.0
@@ -42,11 +44,20 @@ class Changes(NamedTuple):
 
 
 class Members(Closing):
-    """The members of one cluster. Use it as a context manager, which closes the connection."""
+    """The members of one cluster. Use it as a context manager, which closes the connection.
+
+    The directory `state` tells which members have other data than the backups; they come last.
+    """
 
     def __init__(
-        self, options: ConnectionOptions, clock: Clock, intervals: Intervals, snapshot: SharedSnapshot
+        self,
+        options: ConnectionOptions,
+        clock: Clock,
+        intervals: Intervals,
+        snapshot: SharedSnapshot,
+        state: Path | None = None,
     ) -> None:
+        self._state = state
         self._options, self._snapshot = options, snapshot
         self._clock, self._intervals = clock, intervals
         self._number, self._patience_seconds = 0, _PATIENCE_SECONDS
@@ -208,6 +219,6 @@ class Members(Closing):
 
     def _connected(self) -> Client:
         if self._client is None:
-            endpoints = self._options.endpoints
+            endpoints = with_majority_first(self._options, self._state).endpoints
             self._client = Client(self._options.only(endpoints[self._number % len(endpoints)]))
         return self._client

@@ -58,7 +58,12 @@ def _assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) 
         complete = Answer.NO if is_incomplete else _check_cluster_keys(store, companions)
     if complete is Answer.YES and any(finding.severity > Severity.NOTE for finding in lacking_files(settings)):
         complete = Answer.UNKNOWN  # backstay.toml leaves files out, which `status` reports
-    findings = (*findings_of(Assessment(current=current), settings.cluster), *readable.findings, *lacking)
+    findings = (
+        *findings_of(Assessment(current=current), settings.cluster),
+        *source.differences,
+        *readable.findings,
+        *lacking,
+    )
     report = report._replace(findings=findings, secrets=readable.secrets, member=source.described.get("member", ""))
     return Assessed(companions, Assessment(current, readable.answer, complete), report)
 

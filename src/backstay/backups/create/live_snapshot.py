@@ -5,18 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import field
+from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
 from backstay.backups.create.changed_records import Computing
 from backstay.durable import LocalDisk, scratch_directory
-from backstay.etcd.connection_options import ConnectionOptions
+from backstay.errors.findings import Finding
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.formats.assessment import Answer
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.save import SaveReport, saved_without_name
-from backstay.snapshot.save.member_choice import running_source
+from backstay.snapshot.save.majority import MEMBER_OUTVOTED, from_majority
+from backstay.snapshot.save.member_choice import ChosenMember, running_source
 from backstay.telemetry import Progress
 from backstay.telemetry.details import tell_detail
 from backstay.text.values import hex_id
@@ -38,6 +41,11 @@ class ReadCluster:
         """Whether the snapshot has the newest writes."""
         return Answer.YES if self.saved.is_current else Answer.NO
 
+    @property
+    def differences(self) -> tuple[Finding, ...]:
+        """A warning for each member that has other data."""
+        return tuple(finding for finding in self.saved.findings if finding.code == MEMBER_OUTVOTED.code)
+
     def open(self) -> AbstractContextManager[OpenedStore]:
         """Open the snapshot. Each copy does so in its own thread."""
         return open_file(self.path)
@@ -51,6 +59,7 @@ class NamedStore:
     scratch: Path
     computing: Computing
     current: Answer = Answer.UNKNOWN
+    differences: tuple[Finding, ...] = ()
 
     @property
     def described(self) -> Mapping[str, str]:
@@ -80,10 +89,12 @@ def read_cluster(
     The snapshot is unencrypted, in memory or on the disk of `parent`. The file has no name, so it disappears with this process.
     `state` is the state directory of this host; None if it must not change.
     """
-    with scratch_directory(parent) as directory, Computing() as computing, ExitStack() as stack:
-        with running_source(options, clock=clock, is_named=is_named) as member:
+
+    def save(directory: Path, stack: ExitStack, sender: Endpoint | None) -> tuple[ChosenMember, SaveReport, Computing]:
+        with ExitStack() as attempt, running_source(options, clock=clock, is_named=is_named, sender=sender) as member:
             tell_detail(member.why)
-            saved = stack.enter_context(
+            computing = attempt.enter_context(Computing())
+            saved = attempt.enter_context(
                 saved_without_name(
                     directory,
                     member.source,
@@ -94,6 +105,11 @@ def read_cluster(
                     beside=computing.begin,
                 )
             )
+            stack.enter_context(attempt.pop_all())
+        return member, saved, computing
+
+    with scratch_directory(parent) as directory, ExitStack() as stack:
+        member, saved, computing = from_majority(partial(save, directory, stack), options, is_named=is_named)
         computing.learn(saved.classification)
         described = {
             "kind": "etcd",

@@ -7,6 +7,7 @@ A file gets its final name only after it has been verified.
     hash_check         compares HashKV of the file with HashKV of the members
     stored_hash_check  compares the members of a large database without pausing them
     verify             everything that must be true before a file may be kept
+    majority           whose data a backup takes if members differ
     member_choice      chooses the member in a running cluster, and connects to it
     save               carries out all steps in order
     offline            a snapshot of a member that does not run

@@ -188,12 +188,15 @@ def compare(answer: MemberHash, revision: Revision, compact_revision: Revision, 
     return Comparison(member.endpoint, member.member_id, verdict, why, got.hash, got.compact_revision)
 
 
-def members_disagree(sender: HashSource, *, where: Sequence[str], why: Sequence[str]) -> BackstayError:
-    """The error that refuses the snapshot of `sender`. `where` are the endpoints that differ; `why` lists the hashes."""
+def refusal_of(sender: HashSource, comparisons: Sequence[Comparison]) -> BackstayError | None:
+    """The error that refuses the snapshot of `sender`; None if no member differs from it."""
+    different = [comparison for comparison in comparisons if comparison.verdict is Verdict.DIFFERENT]
+    if not different:
+        return None
     return errors.MEMBERS_DISAGREE.error(
         f"not all members have the same keys as {sender}",
-        where=", ".join(where),
-        why="\n".join(why),
+        where=", ".join(comparison.endpoint for comparison in different),
+        why="\n".join(f"{comparison.endpoint}: {comparison.why}" for comparison in different),
         next_step="do not compact or restart any member; save a snapshot of each member with "
         "`backstay snapshot save FILE --endpoints MEMBER --skip-other-members`, and compare the snapshots to find the member "
         "that differs",

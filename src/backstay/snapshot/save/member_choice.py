@@ -60,18 +60,25 @@ class _Clients:
 
 @contextmanager
 def running_source(
-    options: ConnectionOptions, *, clock: Clock, with_others: bool = True, is_named: bool = True
+    options: ConnectionOptions,
+    *,
+    clock: Clock,
+    with_others: bool = True,
+    is_named: bool = True,
+    sender: Endpoint | None = None,
 ) -> Iterator[ChosenMember]:
     """Choose a member among the endpoints of `options`. The snapshot can then be compared with all other members.
 
     If none of them has a quorum, the other members are tried, unless the endpoint `is_named`: then the user wants this copy.
-    Raises `NO_HEALTHY_ENDPOINT`, or the error of the only endpoint.
+    With a `sender`, that member is chosen. Raises `NO_HEALTHY_ENDPOINT`, or the error of the only endpoint.
     """
     with contextlib.closing(_Clients(options, clock)) as clients:
         healths = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(options.endpoints)])
         choice = choose_snapshot_member(healths)
         voters, unknown = _voters(clients.of(choice.endpoint), healths)
-        if choice.health.read_revision is None:
+        if sender is not None:
+            choice = choose_snapshot_member(health_of([clients.of(sender)]))
+        elif choice.health.read_revision is None:
             # Ask again: an election may be over, and a balancer may lead to another member.
             asked = [choice.endpoint, *(voters.values() if with_others and not is_named else ())]
             answers = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(asked)])

@@ -5,7 +5,7 @@ The stream, the hashes of members, the disk and the clock are parameters, so tha
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import field, replace
 from functools import partial
@@ -25,7 +25,13 @@ from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.hash_history import HashHistoryFile
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.save.hash_check import Comparison, HashSource
+from backstay.snapshot.save.hash_check import Comparison, HashSource, refusal_of
+from backstay.snapshot.save.majority import (
+    SenderOutvoted,
+    agreeing_with_snapshot,
+    difference_findings,
+    largest_other_group,
+)
 from backstay.snapshot.save.stored_hash_check import StoredCheck, check_stored_hashes, note_fresh_hashes
 from backstay.snapshot.save.stream import Received, receive
 from backstay.snapshot.save.target import check_target, refuse_newer
@@ -152,7 +158,7 @@ def saved_without_name(
     """Save a verified snapshot to a `NamelessFile` of `directory`. The end of the `with` block deletes the file.
 
     While the block runs, the file can be opened at the report's `path`. In the directory `state`, this host remembers when it has
-    compared the members. Raises the same errors as `save`.
+    compared the members. Raises the same errors as `save`, but a member that differs from a larger group is only a finding.
     """
     began = clock.monotonic()
     with translated(directory):
@@ -215,7 +221,14 @@ def _fetch(
 
 
 def _prove(
-    path: Path, *, source: SnapshotSource, clock: Clock, progress: Progress, classifies: bool, asks_source: bool = True
+    path: Path,
+    *,
+    source: SnapshotSource,
+    clock: Clock,
+    progress: Progress,
+    classifies: bool,
+    asks_source: bool = True,
+    refuses_differences: bool = True,
 ) -> SaveProof:
     return prove(
         path,
@@ -226,13 +239,14 @@ def _prove(
         progress=progress,
         classifies=classifies,
         asks_source=asks_source,
+        refuses_differences=refuses_differences,
     )
 
 
 def _prove_backup(
     path: Path, *, source: SnapshotSource, state: Path | None, clock: Clock, progress: Progress, classifies: bool
 ) -> SaveProof:
-    """Like `_prove`, but the members of a large database go on answering writes."""
+    """Like `_prove`, but the members of a large database go on answering writes, and a majority suffices."""
     is_small = path.stat().st_size <= _QUICKLY_HASHED_BYTES
     history = HashHistoryFile(state, source.cluster_id)
     now = clock.now().timestamp()
@@ -241,10 +255,42 @@ def _prove_backup(
         stored = check_stored_hashes(
             source.hashes, source.others, source.revision, _compact_revision(path), history, now
         )
-    asked = replace(source, others=stored.due)
-    proof = _prove(path, source=asked, clock=clock, progress=progress, classifies=classifies, asks_source=is_small)
-    note_fresh_hashes(source.hashes, proof.comparisons, proof.inspection.current_revision, history, now)
-    return replace(proof, comparisons=(*proof.comparisons, *stored.comparisons))
+
+    def compared_with(others: tuple[HashSource, ...]) -> SaveProof:
+        return _prove(
+            path,
+            source=replace(source, others=others),
+            clock=clock,
+            progress=progress,
+            classifies=classifies,
+            asks_source=is_small,
+            refuses_differences=False,
+        )
+
+    proof = compared_with(stored.due)
+    comparisons = (*proof.comparisons, *stored.comparisons)
+    if stored.due != source.others and _is_tie(source.hashes, comparisons):
+        proof = compared_with(source.others)
+        comparisons = proof.comparisons
+    revision = proof.inspection.current_revision
+    note_fresh_hashes(source.hashes, proof.comparisons, revision, history, now)
+    _require_majority(source.hashes, comparisons)
+    return replace(proof, comparisons=comparisons, findings=(*proof.findings, *difference_findings(comparisons)))
+
+
+def _is_tie(sender: HashSource, comparisons: Sequence[Comparison]) -> bool:
+    """Whether members differ, and no group is the largest."""
+    return len(agreeing_with_snapshot(sender.member_id, comparisons)) == len(largest_other_group(comparisons))
+
+
+def _require_majority(sender: HashSource, comparisons: Sequence[Comparison]) -> None:
+    """Raise `MEMBERS_DISAGREE` unless more members have the data of the snapshot than any other data."""
+    votes = len(agreeing_with_snapshot(sender.member_id, comparisons))
+    other_group = largest_other_group(comparisons)
+    refusal = refusal_of(sender, comparisons)
+    if refusal is None or votes > len(other_group):
+        return
+    raise SenderOutvoted(refusal, other_group[0].endpoint) if votes < len(other_group) else refusal
 
 
 def _compact_revision(path: Path) -> Revision:

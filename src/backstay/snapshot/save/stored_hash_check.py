@@ -7,7 +7,7 @@ nobody compacts, or it was restarted before this host had ever compared it.
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay.etcd.stored_hashes import (
@@ -17,7 +17,8 @@ from backstay.etcd.stored_hashes import (
     hashes_of_last_compaction,
 )
 from backstay.snapshot.hash_history import HashHistory, HashHistoryFile
-from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict, members_disagree
+from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict
+from backstay.snapshot.save.majority import agreeing_with_snapshot, largest_other_group
 from backstay.text.values import MemberId
 
 if TYPE_CHECKING:
@@ -44,16 +45,18 @@ def check_stored_hashes(
     file: HashHistoryFile,
     now: float,
 ) -> StoredCheck:
-    """Compare the `sender` of a snapshot, which has these revisions, with the `others`. Raises `MEMBERS_DISAGREE`."""
+    """Compare the `sender` of a snapshot, which has these revisions, with the `others`."""
     confirmed: set[MemberId] = set()
+    differences: dict[MemberId, Comparison] = {}
 
     def compare(compacted: int, hashes: Mapping[MemberId, HashKV]) -> None:
         agreement = compare_hashes(compacted, hashes)
         file.update(lambda history: history.with_stored_hashes(agreement, now, revision))
         if agreement.different:
-            _refuse((sender, *others), sender, agreement, hashes)
-        if sender.member_id in agreement.same:
-            confirmed.update(agreement.same)
+            differences.update((one.member_id, one) for one in _differences(sender, others, agreement, hashes))
+        if sender.member_id in agreement.same | agreement.different:
+            own = hashes[sender.member_id]
+            confirmed.update(one for one in agreement.same | agreement.different if hashes[one].hash == own.hash)
 
     file.update(lambda history: history.with_compaction(compact_revision))
     earlier = file.history.compaction_before(compact_revision)
@@ -62,11 +65,15 @@ def check_stored_hashes(
 
     # These members would have to compute a hash anyway. That of the last compaction is nearly always stored.
     due = _due(sender, others, file.history, now)
-    if due and compact_revision > 0 and _is_news(compact_revision, (sender, *due), file.history):
+    if due and not differences and compact_revision > 0 and _is_news(compact_revision, (sender, *due), file.history):
         hashes = hashes_of_last_compaction(_clients(due), compact_revision)
         if hashes:
             compare(compact_revision, hashes | hashes_of_last_compaction(_clients([sender]), compact_revision))
 
+    if differences:  # no member has to pause for a hash that would tell the same
+        return StoredCheck(
+            (), tuple(differences.get(other.member_id) or _comparison(other, confirmed) for other in others)
+        )
     due = _due(sender, others, file.history, now)
     _log.info("confirmed by stored hashes: %d members; due for a fresh hash: %d", len(confirmed), len(due))
     return StoredCheck(due, tuple(_comparison(other, confirmed) for other in others if other not in due))
@@ -75,10 +82,14 @@ def check_stored_hashes(
 def note_fresh_hashes(
     sender: HashSource, comparisons: Sequence[Comparison], revision: int, file: HashHistoryFile, now: float
 ) -> None:
-    """Remember the other members whose fresh hash is that of the snapshot. They confirm its `sender` too."""
-    same = {comparison.member_id for comparison in comparisons if comparison.verdict is Verdict.SAME}
-    if same - {sender.member_id}:
-        agreement = Agreement(revision, same=frozenset({sender.member_id, *same}))
+    """Remember which members agree with the snapshot of `sender`, and which differ from the largest group."""
+    same = agreeing_with_snapshot(sender.member_id, comparisons)
+    different = frozenset(one.member_id for one in comparisons if one.verdict is Verdict.DIFFERENT)
+    other_group = frozenset(one.member_id for one in largest_other_group(comparisons))
+    if len(other_group) > len(same):
+        same, different = other_group, (same | different) - other_group
+    if len(same) > max(len(different), 1):
+        agreement = Agreement(revision, same=same, different=different)
         file.update(lambda history: history.with_fresh_hashes(agreement, now))
 
 
@@ -104,17 +115,19 @@ def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
     return Comparison(member.endpoint, member.member_id, Verdict.NOT_COMPARED, why)
 
 
-def _refuse(
-    members: Sequence[HashSource], sender: HashSource, agreement: Agreement, hashes: Mapping[MemberId, HashKV]
-) -> None:
+def _differences(
+    sender: HashSource, others: Sequence[HashSource], agreement: Agreement, hashes: Mapping[MemberId, HashKV]
+) -> Iterator[Comparison]:
+    """The members whose stored hash is not that of `sender`. If it has none, those that differ from the majority."""
     compared = agreement.same | agreement.different
-    raise members_disagree(
-        sender,
-        where=[member.endpoint for member in members if member.member_id in agreement.different],
-        why=[
-            f"{member.endpoint}: at its compaction of revision {agreement.revision}, the hash was "
-            f"{hashes[member.member_id].hash}"
-            for member in members
-            if member.member_id in compared
-        ],
-    )
+    own = hashes[sender.member_id].hash if sender.member_id in compared else None
+    for other in others:
+        if other.member_id not in compared:
+            continue
+        stored = hashes[other.member_id]
+        if other.member_id in agreement.different if own is None else stored.hash != own:
+            why = f"at its compaction of revision {agreement.revision}, the hash was {stored.hash}"
+            why += "" if own is None else f", but that of the snapshot's member was {own}"
+            yield Comparison(
+                other.endpoint, other.member_id, Verdict.DIFFERENT, why, stored.hash, stored.compact_revision
+            )

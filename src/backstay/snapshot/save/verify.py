@@ -74,21 +74,25 @@ def prove(
     progress: Progress,
     classifies: bool = False,
     asks_source: bool = True,
+    refuses_differences: bool = True,
 ) -> SaveProof:
     """Verify the file at `path`, whose SHA-256 has been compared already. `classifies` is passed to `inspect`.
 
     Without `asks_source`, only the `others` compute their hashes.
 
     Raises `SNAPSHOT_INVALID` if the file is damaged or its hash differs from the hash of the copied member, and
-    `MEMBERS_DISAGREE` if another member has different keys.
+    `MEMBERS_DISAGREE` if another member has different keys and it `refuses_differences`.
     """
     try:
         with open_file(path) as store:
-            return _prove(
+            proof = _prove(
                 store, source, others, etcd_version, clock, progress, classifies=classifies, asks_source=asks_source
             )
     except FormatError as problem:
         raise _refused(f"{problem.what} ({problem.where})", source) from problem
+    if refuses_differences and (refusal := hash_check.refusal_of(source, proof.comparisons)):
+        raise refusal
+    return proof
 
 
 def _prove(
@@ -118,7 +122,7 @@ def _prove(
         file_hash = _hashes_of(store, inspection)
         compared = [hash_check.compare(answer.result(), revision, compact_revision, file_hash) for answer in answers]
     own = compared[0] if asks_source else None
-    _refuse_differences(source, own, compared)
+    _refuse_own_difference(source, own)
     found = [finding for finding in found if finding.code != consistency.RELEASE_SUSPECT.code]
     found += _doubts(source, inspection, etcd_version, own, compared)
     return SaveProof(inspection, reached(checks, Level.COHERENT), tuple(checks), tuple(compared), tuple(found))
@@ -138,7 +142,7 @@ def _hashes_of(store: OpenedStore, inspection: Inspection) -> hash_check.FileHas
     return file_hash
 
 
-def _refuse_differences(source: HashSource, own: Comparison | None, compared: Sequence[Comparison]) -> None:
+def _refuse_own_difference(source: HashSource, own: Comparison | None) -> None:
     if own is not None and own.verdict is Verdict.DIFFERENT:
         raise errors.SNAPSHOT_INVALID.error(
             "the keys in the new snapshot differ from those of the member that sent it",
@@ -146,13 +150,6 @@ def _refuse_differences(source: HashSource, own: Comparison | None, compared: Se
             why=own.why,
             next_step="save from another member. Also check that all members have the same data: run `sudo backstay doctor` on "
             "the host of a member",
-        )
-    different = [comparison for comparison in compared if comparison.verdict is Verdict.DIFFERENT]
-    if different:
-        raise hash_check.members_disagree(
-            source,
-            where=[comparison.endpoint for comparison in different],
-            why=[f"{comparison.endpoint}: {comparison.why}" for comparison in different],
         )
 
 

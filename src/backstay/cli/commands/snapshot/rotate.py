@@ -24,6 +24,7 @@ from backstay.crypto import read_recipients
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
+from backstay.etcd.connection_options import Endpoint
 from backstay.formats.sizes import read_size
 from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
 from backstay.policy.retention.periods import Period
@@ -34,6 +35,7 @@ from backstay.resolve.destinations import opened_plain_destination
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.recovery.configured_backups import configured_key_loss
 from backstay.resolve.repositories import Access
+from backstay.snapshot.save.majority import MEMBER_OUTVOTED, from_majority
 from backstay.snapshot.save.member_choice import running_source
 from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.text.values import size_text
@@ -151,13 +153,17 @@ def command(
         )
         # The snapshot is in plain text, and a disk keeps the blocks of a deleted file.
         parent = local[0] if local and sealing.recipients is None else access.scratch()
-        with running_source(reached.options, clock=clock, is_named=connection.names_etcd) as chosen:
-            call.reporting.note(chosen.why, endpoint=str(chosen.endpoint))
-            with call.progress() as progress:
-                rotation = rotate(
-                    places, chosen.source, options,
-                    staging_parent=parent, disk=LocalDisk(), clock=clock, progress=progress,
-                )  # fmt: skip
+
+        def rotate_from(sender: Endpoint | None) -> Rotation:
+            with running_source(reached.options, clock=clock, is_named=connection.names_etcd, sender=sender) as chosen:
+                call.reporting.note(chosen.why, endpoint=str(chosen.endpoint))
+                with call.progress() as progress:
+                    return rotate(
+                        places, chosen.source, options,
+                        staging_parent=parent, disk=LocalDisk(), clock=clock, progress=progress,
+                    )  # fmt: skip
+
+        rotation = from_majority(rotate_from, reached.options, is_named=connection.names_etcd)
     call.show(as_data(rotation), lambda: as_text(rotation))
     for arrival in rotation.arrivals:
         if arrival.failure is not None:
@@ -168,9 +174,9 @@ def command(
             f"the new backup is complete, but old backups could not be deleted: {problem}", code=problem.kind.code
         )
     breaks = [finding for arrival in rotation.arrivals for finding in arrival.breaks]
-    stale = [finding for finding in rotation.saved.findings if finding.code == SNAPSHOT_STALE.code]
-    warn_of([*stale, *breaks], call.reporting)
-    return ExitStatus.WARNINGS if failed or stale or breaks else ExitStatus.OK
+    doubts = [one for one in rotation.saved.findings if one.code in (SNAPSHOT_STALE.code, MEMBER_OUTVOTED.code)]
+    warn_of([*doubts, *breaks], call.reporting)
+    return ExitStatus.WARNINGS if failed or doubts or breaks else ExitStatus.OK
 
 
 def _share(text: str) -> float:

@@ -1,0 +1,100 @@
+"""Which members' data a backup takes if the members differ: that of the largest group that agrees, of at least two.
+
+A member that differs is reported. It must stop neither the backups nor the archive, because then one fault would cause another.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TypeVar
+
+from backstay import errors
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.snapshot.hash_history import HashHistoryFile, read_differences
+from backstay.snapshot.save.hash_check import Comparison, Verdict
+from backstay.text.values import MemberId, hex_id
+
+_log = logging.getLogger(__name__)
+Result = TypeVar("Result")
+
+MEMBER_OUTVOTED = declare(
+    "member-outvoted",
+    Severity.WARNING,
+    "A member has other data than the members that agree. The last backup has their data, and not that of this member.",
+    "run `sudo backstay doctor` on a host of etcd; when the members agree again, make a new backup with `backstay run --now`",
+)
+
+
+class SenderOutvoted(errors.MembersDisagree):
+    """The member that has sent the snapshot differs from a larger group. `endpoint` leads to a member of that group."""
+
+    def __init__(self, refusal: errors.BackstayError, endpoint: str) -> None:
+        super().__init__(refusal.what, where=refusal.where, why=refusal.why, next_step=refusal.next_step)
+        self.endpoint = endpoint
+
+
+def agreeing_with_snapshot(sender: MemberId, comparisons: Sequence[Comparison]) -> frozenset[MemberId]:
+    """The members that have the data of the snapshot, including its `sender`."""
+    return frozenset({sender, *(one.member_id for one in comparisons if one.verdict is Verdict.SAME)})
+
+
+def largest_other_group(comparisons: Sequence[Comparison]) -> list[Comparison]:
+    """The most members that differ from the snapshot, and agree with each other."""
+    different = [one for one in comparisons if one.verdict is Verdict.DIFFERENT]
+    groups = Counter((one.compact_revision, one.hash) for one in different)
+    largest = max(groups, key=groups.__getitem__, default=None)
+    return [one for one in different if (one.compact_revision, one.hash) == largest]
+
+
+def difference_findings(comparisons: Sequence[Comparison]) -> list[Finding]:
+    """A warning for each member that differs from a snapshot that was kept."""
+    return [
+        MEMBER_OUTVOTED.at(one.endpoint, f"the data of member {hex_id(one.member_id)} differs from that of the others")
+        for one in comparisons
+        if one.verdict is Verdict.DIFFERENT
+    ]
+
+
+def from_majority(save: Callable[[Endpoint | None], Result], options: ConnectionOptions, *, is_named: bool) -> Result:
+    """Call `save` without a sender. If that one is outvoted, call it again with a member of the majority.
+
+    If the endpoints of `options` are named by the user, no other member may send the snapshot.
+    """
+    try:
+        return save(None)
+    except SenderOutvoted as outvoted:
+        sender = Endpoint.parse(outvoted.endpoint)
+        if is_named and sender not in options.endpoints:
+            raise
+    _log.info("the snapshot differs from the majority; saving that of %s", sender)
+    return save(sender)
+
+
+def with_majority_first(options: ConnectionOptions, state: Path | None) -> ConnectionOptions:
+    """`options`, with the other members before those that this host has found to differ. Usually that costs no request.
+
+    The archive continues a backup. So it must read from a member that has the data of that backup.
+    """
+    if state is None or not read_differences(state):
+        return options
+    from backstay.etcd.client import Client
+    from backstay.etcd.member_addresses import locate_members
+    from backstay.runtime.clock import SystemClock
+
+    try:
+        with Client(options) as client:
+            answer = client.cluster.members(linearizable=False)
+        history = HashHistoryFile(state, answer.header.cluster_id).history
+        agreeing = [one for one in answer.members if not one.is_learner and not history.differs(one.member_id)]
+        if not any(history.differs(member.member_id) for member in answer.members):
+            return options
+        located = locate_members(agreeing, options, SystemClock())
+    except errors.BackstayError:
+        return options  # the caller reports what is wrong with etcd
+    first = [health.endpoint for health in located.values() if health.problem is None]
+    return replace(options, endpoints=tuple(dict.fromkeys((*first, *options.endpoints))))
