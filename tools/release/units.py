@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 from backstay.backups.deploy.deployment import Deployment
 from backstay.backups.deploy.systemd import systemd_units
 
-_ANY = Deployment("cluster", "", minutes=1, longest=timedelta(hours=4), state=PurePosixPath("/var/lib/backstay"))
+_ANY = Deployment("cluster", "", minutes=2, longest=timedelta(hours=4), state=PurePosixPath("/var/lib/backstay"))
 _CONFIGURATION = PurePosixPath("/etc/backstay/backstay.toml")
 _WRITTEN = """\
 # Written by `backstay deploy systemd`. Save it below /etc/systemd/system, then

@@ -8,6 +8,7 @@ assessment/  judges each backup: current, readable and complete
 folder/      verifies a folder of other tools' snapshot files, and chooses one of them
 restore/     restores, verifies and drills a backup
 retention/   decides which backups stay, and prunes the others
+room/        keeps the room on a disk that scheduled backups need
 all_copies/  one backup in all its places: lists, tags, holds and deletes it
 copy/        copies a repository to another storage
 repair/      repairs a damaged repository

@@ -124,6 +124,7 @@ class Archives(Closing):
                     intervals=intervals,
                     state_directory=state,
                     snapshot=self._snapshots[copy.cluster],
+                    retention=copy.retention,
                 )
                 keep_archive(
                     job,

@@ -80,6 +80,11 @@ def _mounts(_second: int) -> dict[str, Mount]:
     }
 
 
+def mounted_devices() -> dict[str, int]:
+    """The device of each mount point; empty if unknown. No mount is touched."""
+    return {_plain(row[4]): os.makedev(*map(int, row[2].split(":"))) for row in _rows(_MOUNTED)}
+
+
 def unmounted(path: str | Path, table: Path = FSTAB) -> str:
     """The mount point above `path`, or `path` itself, that `table` lists and at which nothing is mounted; otherwise empty."""
     points = {entry.point for entry in read_mount_table(table)}

@@ -101,6 +101,9 @@ class Wiring:
             counts_elsewhere=partial(self._counts_elsewhere, cluster, promised_to(cluster), entry.name),
             settle_accepted=partial(self._settle_accepted, cluster, entry),
             configured=None if configuration is None else configuration.clusters,
+            locations=()
+            if configuration is None
+            else tuple(one.location for one in configuration.repositories.values()),
         )
 
     def copies(self, cluster: Cluster, promise: Promised) -> list[ConfiguredCopy]:

@@ -6,7 +6,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from backstay.policy.archive import is_abandoned, may_restart, room_for_backups
+from backstay.policy.archive import is_abandoned, may_restart
+from backstay.policy.backup_room import days_kept, room_for_backups, room_for_plain_backups
 from backstay.policy.retention.policy import DAY, Count, Policy
 
 
@@ -54,4 +55,13 @@ def test_only_a_change_that_has_waited_for_a_run_shows_a_stopped_host(
 @pytest.mark.parametrize(("stored", "more"), [(0, 0), (1, 10), (9, 5), (13, 3)])
 def test_the_room_for_backups_shrinks_as_the_rules_fill_up(stored: int, more: int) -> None:
     policy = Policy((), counts=(Count("daily", 7), Count("weekly", 4)))
-    assert room_for_backups(policy, [100] * stored, 7 * DAY) == 100 * more
+    assert room_for_backups(days_kept(policy), [100] * stored, 7 * DAY) == 100 * more
+
+
+@pytest.mark.parametrize(
+    ("hours_apart", "stored", "more"), [(24, 0, 0), (24, 1, 10), (24, 9, 5), (24, 11, 3), (12, 2, 17), (12, 22, 3)]
+)
+def test_plain_files_need_room_for_every_backup_of_a_day(hours_apart: int, stored: int, more: int) -> None:
+    first = datetime(2027, 1, 1, tzinfo=UTC)
+    files = [(first + timedelta(hours=hours_apart * number), 100) for number in range(stored)]
+    assert room_for_plain_backups(11, files, 7 * DAY) == 100 * more

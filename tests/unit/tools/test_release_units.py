@@ -16,6 +16,7 @@ def test_the_units_take_the_cluster_from_their_name() -> None:
     assert "backstay-%i.env" in service and "NoNewPrivileges=true" in service
     assert "ProtectHome" not in service, "backups and `state_dir` may be below /home"
     assert "OnFailure=backstay-failed@%i.service" in service
+    assert "OnCalendar=*-*-* *:0/2:00 UTC" in units["backstay@.timer"], "the manual promises at most 720 files a day"
     for text in units.values():
         assert "--cluster cluster" not in " ".join(text.replace("\\\n", "").split())
         assert "backstay-cluster" not in text and "of cluster" not in text

@@ -32,6 +32,7 @@ from backstay.backups.plain.upload import pack
 from backstay.backups.plain.vanished_backups import vanished_findings
 from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.sweep import DELETION_REFUSED
+from backstay.backups.room.spare_room import require_spare_room_for_file
 from backstay.durable import Disk
 from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding, Severity, declare
@@ -139,6 +140,8 @@ class OpenPlainCopy:
             is_extra=is_extra,
         )
         self._cluster = parcel.cluster
+        if is_extra:
+            self._require_spare_room(parcel.record.size)
         with source.open() as store:
             saved = SavedState(
                 fingerprint=source.computing.fingerprint(store),
@@ -168,6 +171,12 @@ class OpenPlainCopy:
             needs_check=bool(vanished),
             is_break=broken is not None,
         )
+
+    def _require_spare_room(self, size: int) -> None:
+        if (directory := self._destination.directory) is not None:
+            extra = {held.file.name for held in examine(self._destination).backups if held.file.is_extra}
+            locations = self._copy.settings.locations
+            require_spare_room_for_file(directory, size, self._copy.retention, extra=extra, configured=locations)
 
     def _stale_file_at(self, revision: int) -> str:
         """The last file, if it is stale and has this revision. Such a backup is repeated often, and would fill the storage."""

@@ -47,8 +47,8 @@ from backstay.backups.retention.last_policy import remember_policy
 from backstay.backups.retention.object_lock import extend, lock_earlier, lock_merged
 from backstay.backups.retention.other_copies import Opened, held_elsewhere
 from backstay.backups.retention.policy_check import disputed_points, overdue_points
-from backstay.backups.retention.spare_room import require_spare_room
 from backstay.backups.retention.wrong_marks import PreviousPolicy, WrongMarks, wrong_marks
+from backstay.backups.room.spare_room import require_spare_room
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
@@ -218,7 +218,9 @@ class OpenRepositoryCopy:
 
         tools = self._copy.tools
         if is_extra and (lineage := self._state.lineage(self._copy.cluster)):
-            require_spare_room(self._repository, lineage, self._copy.retention)
+            require_spare_room(
+                self._repository, lineage, self._copy.retention, configured=self._copy.settings.locations
+            )
         target = BackupTarget(self._repository, self._state, self._copy.settings, tools.clock, tools.entropy)
         report = create_backup(
             target, source, BackupOptions(taken=taken, is_extra=is_extra, differs=differs), SilentProgress()

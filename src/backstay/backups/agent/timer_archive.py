@@ -34,7 +34,7 @@ from backstay.backups.archive.other_hosts import last_batch_after
 from backstay.backups.archive.root_backup import archive_directory, newest_root
 from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports
 from backstay.backups.create.host_state import lock_file
-from backstay.backups.retention.spare_room import require_spare_room
+from backstay.backups.room.spare_room import require_spare_room
 from backstay.durable.state_directory import StateDirectory
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.policy.archive import is_abandoned, may_restart
@@ -69,6 +69,7 @@ class _Look(NamedTuple):
     time: datetime
     revision: int
     database_bytes: int
+    options: ConnectionOptions
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -184,10 +185,12 @@ class TimerArchive:
     def _look(self) -> _Look:
         from backstay.etcd.change_stream import newest_revision
         from backstay.etcd.client import Client
+        from backstay.snapshot.save.majority import with_majority_first
 
         time = self.clock.now()
-        with Client(self.connect()) as client:
-            return _Look(time, newest_revision(client.kv), client.maintenance.status().database_size_bytes)
+        options = with_majority_first(self.connect(), self.state)
+        with Client(options) as client:
+            return _Look(time, newest_revision(client.kv), client.maintenance.status().database_size_bytes, options)
 
     def _catch_up_in(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, *, prunes: bool) -> ArchiveReport:
         if look.revision == before.revision and not before.paused:  # without a request to the storage
@@ -202,14 +205,21 @@ class TimerArchive:
             if batch := last_batch_after(repository.store, root, before.other_batch):
                 return self._stand_by(copy, before, look, batch)
             before = replace(before, other_batch="", looks=())
-            require_spare_room(repository, root.lineage, copy.retention, copy.tools.spill, look.database_bytes)
+            require_spare_room(
+                repository,
+                root.lineage,
+                copy.retention,
+                configured=copy.settings.locations,
+                scratch=copy.tools.spill,
+                database_bytes=look.database_bytes,
+            )
             try:
-                return self._store_changes(copy, repository, before, prunes=prunes)
+                return self._store_changes(copy, repository, before, look, prunes=prunes)
             except HistoryEndsError as end:
                 return self._end(copy, before, end)
 
     def _store_changes(
-        self, copy: RepositoryCopy, repository: Repository, before: ArchiveReport, *, prunes: bool
+        self, copy: RepositoryCopy, repository: Repository, before: ArchiveReport, look: _Look, *, prunes: bool
     ) -> ArchiveReport:
         from backstay.backups.archive.service import catch_up
 
@@ -217,7 +227,7 @@ class TimerArchive:
             repository,
             copy.state_of(repository),
             copy.cluster,
-            self.connect(),
+            look.options,
             clock=self.clock,
             entropy=copy.tools.entropy,
             spill=copy.tools.spill,

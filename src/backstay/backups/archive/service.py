@@ -30,8 +30,10 @@ from backstay.backups.create.create import BackupTarget, create_backup, trusted_
 from backstay.backups.create.host_state import WriterState, lock_file
 from backstay.backups.create.live_snapshot import read_cluster
 from backstay.backups.create.settings import BackupOptions, BackupSettings
+from backstay.backups.room.spare_room import require_spare_room
 from backstay.durable import translated
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.policy.retention.policy import Policy
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
@@ -59,6 +61,8 @@ class ArchiveJob:
     state_directory: Path | None = None
     snapshot: SharedSnapshot | None = None
     """That of the other archives of this cluster."""
+    retention: Policy | None = None
+    """It tells how much room the scheduled backups need, which come first."""
 
 
 def keep_archive(
@@ -79,7 +83,8 @@ def keep_archive(
     Raises the errors of opening the repository for the first time, and of the key and the state of this host.
     """
     intervals = job.intervals or Intervals()
-    with Members(job.options, clock, intervals, job.snapshot or SharedSnapshot(job.scratch)) as members:
+    snapshot = job.snapshot or SharedSnapshot(job.scratch)
+    with Members(job.options, clock, intervals, snapshot, job.state_directory) as members:
         while not is_stopped():
             with job.opened() as repository:
                 backups = _Backups(job, repository, job.state_of(repository), clock, entropy, backed_up, began)
@@ -177,6 +182,9 @@ def _follow(
     renewal = _Renewal(job, backups.clock, is_stopped)
     keys_read = backups.clock.monotonic()
 
+    def require_room(lineage: str) -> None:
+        require_spare_room(repository, lineage, job.retention, configured=job.settings.locations)
+
     def is_backup_due() -> bool:
         """The archive must not run ahead of the keys, so they are read once for each batch."""
         nonlocal keys_read
@@ -188,7 +196,7 @@ def _follow(
     with (
         opened_follower(
             repository, state, job.settings.cluster, members, backups.make_base,
-            clock=backups.clock, entropy=backups.entropy, spill=job.scratch, intervals=intervals,
+            clock=backups.clock, entropy=backups.entropy, spill=job.scratch, intervals=intervals, require_room=require_room,
         ) as follower,
         DailyBackups(is_backup_due, partial(backups.make_beside, follower), intervals) as daily,
     ):  # fmt: skip
@@ -253,10 +261,11 @@ def opened_follower(
     intervals: Intervals | None = None,
     most_bytes: int = MOST_BYTES,
     is_of_timer: bool = False,
+    require_room: Callable[[str], None] = lambda _: None,
 ) -> Iterator[Follower]:
-    """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`. The spool holds at most `most_bytes`.
+    """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`, and `Sender` for `require_room`.
 
-    `options` may be open `Members`, whose watch then outlives this follower.
+    The spool holds at most `most_bytes`. `options` may be open `Members`, whose watch then outlives this follower.
 
     Raises `RUN_AT_WORK` if another process follows the cluster, and the errors of the state directory.
     """
@@ -271,7 +280,13 @@ def opened_follower(
             nullcontext(options)
             if isinstance(options, Members)
             else Members(options, clock, intervals, SharedSnapshot(spill)) as members,
-            Sender(repository, spool, retry_seconds=5 * intervals.retry, check_seconds=intervals.batch) as sender,
+            Sender(
+                repository,
+                spool,
+                retry_seconds=5 * intervals.retry,
+                check_seconds=intervals.batch,
+                require_room=require_room,
+            ) as sender,
         ):
             cutter = Cutter(
                 repository,

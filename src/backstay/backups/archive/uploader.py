@@ -12,7 +12,7 @@ from __future__ import annotations
 import threading
 import time
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from backstay import errors
@@ -39,7 +39,10 @@ _ATTEMPTS = 3
 
 
 class Sender(Closing):
-    """Sends the batches of the spool. Call `wake` after each new batch. Use it as a context manager, which ends the thread."""
+    """Sends the batches of the spool. Call `wake` after each new batch. Use it as a context manager, which ends the thread.
+
+    `require_room` gets the lineage of the next batch, and raises `TARGET_FULL` if that batch has to wait.
+    """
 
     def __init__(
         self,
@@ -48,7 +51,9 @@ class Sender(Closing):
         *,
         retry_seconds: float = RETRY_SECONDS,
         check_seconds: float = CHECK_SECONDS,
+        require_room: Callable[[str], None] = lambda _: None,
     ) -> None:
+        self._require_room = require_room
         self._repository, self._spool = repository, spool
         self._retry_seconds, self._check_seconds = retry_seconds, check_seconds
         self._sent = set[str]()
@@ -133,6 +138,7 @@ class Sender(Closing):
                 self.held = entry if entry is not None and self._spool.is_outdated(entry) else None
             if entry is None or entry is self.held:
                 return
+            self._require_room(entry.lineage)
             self._send(entry)
             self._problem = self.failing_since = None
 

@@ -47,6 +47,8 @@ class BackupSettings:
     """Ends those of a copy's losses that a person has accepted while the copy was away. Returns the other findings."""
     configured: Collection[str] | None = None
     """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
+    locations: tuple[str, ...] = ()
+    """Those of all copies in backstay.toml. The archive and extra backups leave room for the ones on their disk."""
 
     def read_companions(self) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
         """Read the files. A missing one is only a finding: a backup without it is better than none."""

@@ -220,7 +220,7 @@ def _next_backup(cluster: ClusterStatus) -> str:
 
 def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str, str]]:
     if cluster.archived is not None:
-        yield "Changes", f"saved up to {moment(cluster.archived)}; each is kept for {span_text(kept)}"
+        yield "Changes", f"saved up to {moment(cluster.archived)}; each is kept for at least {span_text(kept)}"
     paused: dict[str, list[str]] = {}
     for name, report in cluster.kept_changes.items():
         if report.paused:
