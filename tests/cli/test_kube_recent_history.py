@@ -21,6 +21,7 @@ from backstay.cli.context import Call
 from backstay.crypto.key_slots import identity_of
 from backstay.crypto.recipients import read_recipients
 from backstay.runtime import machine
+from tests.support.commands.keyboard import Keyboard
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.kubernetes.small_api_server import SmallApiServer, small_api_server
@@ -281,6 +282,73 @@ def test_one_command_restores_the_rest_of_the_accident_in_every_scope(source: st
     day.compact()
     assert day.run(f"{rest['remedy']} -y")["stillMissing"] is None
     assert day.server.find("configmap", "ledger", "pay") and day.server.find("priorityclass", "high")
+
+
+ON_TERMINAL = ["kube", "restore", "near", "-n", "shop", "--wait", "0s"]
+
+
+def lose_in_every_scope(day: Day) -> None:
+    """The accident begins outside of the namespace, and a tool creates one object again."""
+    day.delete(HIGH, LEDGER, PAY, SETTINGS, TODAY)
+    put_all(day.etcd, made("ConfigMap", "settings", data={"v": "empty"}, metadata={"uid": "new"}))
+
+
+@pytest.mark.parametrize(
+    ("answer", "status", "last_line"),
+    [("a", 0, "5 objects are back"), ("?\nm", 0, "Not restored: "), ("", 130, "Nothing was changed.")],
+)
+def test_a_person_takes_the_whole_accident_or_the_selection_or_nothing(
+    day: Day, answer: str, status: int, last_line: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    lose_in_every_scope(day)
+    with mock.patch("sys.stdin", Keyboard(f"{answer}\n")):
+        assert run(ON_TERMINAL, day.environment) == status
+    out, err = capsys.readouterr()
+    plan = err.partition("Restore [a]ll")[0]
+    assert all(word in plan for word in ("high", "ledger", "made-today", "OVERWRITE"))
+    assert "Error" not in err and last_line in err.splitlines()[-1], err
+    assert (out + err).count("kube-restore/") == (answer == "a"), "the way back is printed once"
+    assert bool(day.server.find("secret", "made-today", "shop")) == bool(answer)
+    assert bool(day.server.find("priorityclass", "high")) == day.has_todays_work == (answer == "a")
+
+
+@pytest.mark.parametrize("names_state", [False, True])
+def test_a_script_keeps_its_selection_and_gets_one_command_for_the_whole(day: Day, names_state: bool) -> None:
+    lose_in_every_scope(day)
+    plan = day.restore("near -n shop --dry-run", 3)
+    report = day.restore("near -n shop" + f" --at {plan['at']}" * names_state, 3)
+    assert day.settings == {"v": "empty"} and not day.server.find("priorityclass", "high")
+    assert "priorityclasses" in plan["wholeCommand"] and report["replaceCommand"] == report["wholeCommand"]
+    day.run(f"{report['wholeCommand']} --wait 0s -y")
+    assert day.has_todays_work and day.server.find("priorityclass", "high")
+    assert day.server.find("configmap", "ledger", "pay")
+
+
+def test_a_person_is_asked_to_undo_an_edit_and_needs_no_second_command(day: Day) -> None:
+    day.edit(v="bad")
+    with mock.patch("sys.stdin", Keyboard("y\n")):
+        assert run([*ON_TERMINAL, "cm/settings"], day.environment) == 0
+    assert day.has_todays_work
+
+
+def test_after_a_finished_job_no_overwrite_of_later_work_is_advised(
+    day: Day, capsys: pytest.CaptureFixture[str]
+) -> None:
+    day.delete(TODAY)
+    day.restore()
+    day.edit(v="upgraded")
+    with mock.patch("sys.stdin", Keyboard("y\n")):
+        assert run(ON_TERMINAL, day.environment) == 3
+    said = "".join(capsys.readouterr())
+    assert day.settings == {"v": "upgraded"} and "Error" not in said and "--overwrite" not in said
+
+
+@pytest.mark.parametrize("is_named", [False, True])
+def test_a_claim_that_has_its_volume_is_not_said_to_lack_data(day: Day, is_named: bool) -> None:
+    put_all(day.etcd, VOLUME, CLAIM)
+    day.delete(TODAY)
+    day.restore("near -n shop secret/made-today" + " pvc/data" * is_named)
+    assert "backup of your storage" not in day.said and ("still has its volume" in day.said) == is_named
 
 
 def test_the_commands_that_lost_prints_restore_a_node_too(day: Day, capsys: pytest.CaptureFixture[str]) -> None:

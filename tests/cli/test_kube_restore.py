@@ -120,7 +120,8 @@ def test_a_field_that_no_update_can_change_needs_a_deletion(
     assert restore(server, source, "-n", "shop", "-y", "--overwrite", "svc/db") == 3
     assert restore(server, source, "-n", "shop", "--dry-run", "--overwrite", "svc/db") == 3
     said = " ".join(capsys.readouterr().err.split())
-    assert "--replace services/db`" in said and "it loses its present addresses" in said
+    assert "then add --replace services/db" in said and "it loses its present addresses" in said
+    assert "--replace services/db`" not in said, "no printed command takes its address from a Service"
 
 
 def test_a_claim_is_not_offered_for_replacement_unless_it_gets_its_old_volume(
@@ -483,10 +484,17 @@ BUILT_IN = {"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}}
 OF_HELM = {"annotations": {"meta.helm.sh/release-name": "app", "meta.helm.sh/release-namespace": "shop"}}
 
 
+REQUESTED_ADDRESS = {"managedFields": [{"manager": "kubectl", "fieldsV1": {"f:spec": {"f:clusterIP": {}}}}]}
+
+
 @pytest.mark.parametrize(
     ("before", "change", "path"),
     [
-        (made("Service", "x", spec={"clusterIP": "10.0.0.1"}), {"spec": {"clusterIP": "10.0.0.2"}}, "spec.clusterIP"),
+        (
+            made("Service", "x", spec={"clusterIP": "10.0.0.1"}, metadata=REQUESTED_ADDRESS),
+            {"spec": {"clusterIP": "10.0.0.2"}},
+            "spec.clusterIP",
+        ),
         (
             made("PersistentVolumeClaim", "x", spec={"volumeName": "a"}),
             {"spec": {"volumeName": "b"}},

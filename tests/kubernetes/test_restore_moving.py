@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import click
 import pytest
 import yaml
 
 from backstay.kube.restore.executor import carry_out
+from tests.support.commands.keyboard import Keyboard
 from tests.support.faults.cut_connection import CutConnection
 from tests.support.harness.peers import Tool
 from tests.support.hosts.kubelet import PKI
@@ -106,7 +106,12 @@ def has_disks(app: Application, volumes: list[str]) -> bool:
 
 def contents(app: Application) -> list[object]:
     parts = {PASSWORD: "data", SETTINGS: "data", SERVICE: "spec", STATEFULSET: "spec", DATABASE: "spec"}
-    return [app.find(word).get(part) for word, part in parts.items()]
+    found = {word: app.find(word).get(part) for word, part in parts.items()}
+    for assigned in ("clusterIP", "clusterIPs"):  # a Service that was created again keeps its new address
+        (found[SERVICE] or {}).pop(assigned, None)
+    for port in (found[SERVICE] or {}).get("ports", ()):
+        port.pop("nodePort", None)
+    return list(found.values())
 
 
 def retain(app: Application) -> None:
@@ -244,20 +249,40 @@ def test_only_a_person_at_a_terminal_allows_a_removal_and_is_asked_once(app: App
     new = app.volumes()
     with mock.patch("click.confirm"):  # `yes | backstay`
         assert (app.restore().status, app.volumes()) == (3, new)
-    with mock.patch("sys.stdin.isatty", return_value=True):
-        with mock.patch("click.confirm", side_effect=click.Abort):
-            assert (app.restore().status, app.volumes()) == (130, new)
-        with mock.patch("click.confirm") as confirm:
-            result = app.restore()
-    assert (result.status, app.volumes(), confirm.call_count) == (0, old, 1), result.text
+    assert (on_terminal(app, answer="n").status, app.volumes()) == (130, new)
+    result = on_terminal(app)
+    assert (result.status, app.volumes()) == (0, old), result.text
     app.wait_until_running()
     assert (app.restore("--yes").status, app.volumes()) == (0, old), app.transcript.read_text()
     assert (app.paste(result.way_back).status, app.volumes()) == (0, new), app.transcript.read_text()
 
 
-def on_terminal(app: Application, *words: str) -> Screen:
-    with mock.patch("sys.stdin.isatty", return_value=True), mock.patch("click.confirm"):
+def on_terminal(app: Application, *words: str, answer: str = "y") -> Screen:
+    """A second question would find the input at its end."""
+    with mock.patch("sys.stdin", Keyboard(f"{answer}\n")):
         return app.restore(*words)
+
+
+@pytest.mark.parametrize("case", [case for case in CASES if "-racing-" not in case and "-Retain-" in case])
+def test_one_command_and_one_answer_bring_back_all_that_is_saved(app: Application, case: str) -> None:
+    """With a cluster-wide object in the accident, and a load balancer that the GitOps tool creates again."""
+    accident, noticed, policy, binding = case.split("-")
+    role = ("clusterroles.rbac.authorization.k8s.io", "", app.namespace)
+    app.cluster.create(made("rbac.authorization.k8s.io/v1", "ClusterRole", app.namespace))
+    app.install(policy, binding, service_type="LoadBalancer")
+    before, old = contents(app), app.volumes()
+    app.cluster.delete(role)
+    cause(app, accident, is_late=noticed == "late")
+    service = app.uid(SERVICE) if noticed == "late" else ""
+
+    screen = on_terminal(app, "--wait", "90s")
+    assert (screen.status, contents(app)) == (0, before) and "Error" not in screen.text, screen.text
+    assert app.cluster.find(role) and service in ("", app.uid(SERVICE)), screen.text
+    app.cluster.controllers.operator_runs = True
+    app.wait_until_running()
+    assert app.volumes() == old, screen.text
+    if (accident, noticed) == ("definition", "late"):
+        app.cluster.change(DEFINITION, lambda found: found["metadata"].pop("annotations"))
 
 
 def test_one_answer_brings_back_the_old_volumes_with_their_password(app: Application) -> None:
@@ -284,6 +309,16 @@ def test_a_statefulset_with_larger_claims_is_replaced_before_it_creates_them_aga
     app.wait_until_running()
     back = app.paste(result.way_back)
     assert (back.status, app.volumes()) == (0, new), back.text
+
+
+def test_a_claim_stays_if_its_statefulset_would_skip_the_old_volume(app: Application) -> None:
+    app.install()
+    app.manifests[STATEFULSET]["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"] = "2Gi"
+    cause(app, "statefulset", is_late=True)
+    uids = list(map(app.uid, (CLAIMS[0], PODS[0])))
+    screen = app.restore(CLAIMS[0], "--at", "latest", "--replace", CLAIMS[0], "--yes")
+    assert (screen.status, list(map(app.uid, (CLAIMS[0], PODS[0])))) == (3, uids), screen.text
+    assert "its template asks for 2Gi" in " ".join(screen.text.split())
 
 
 def test_the_plan_says_that_another_template_replaces_the_pods(app: Application) -> None:

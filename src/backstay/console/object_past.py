@@ -38,7 +38,12 @@ def _in_repository(visit: Visit, keys: Sequence[bytes]) -> ObjectPast:
     versions, period = visit.cache.remembered(name, lambda: site.object_history(visit.dataset, lambda _: keys))
     after_backups = {int(one.revision): one.after_backup for one in versions}
 
+    elsewhere = {int(one.revision): one.state for one in versions if one.copy}
+
     def holding(revision: int) -> Moment:
+        point, _, within = elsewhere.get(revision, "").partition("@")
+        if point:
+            return Moment(point, int(within or 0), visit.dataset.backup(point))
         if (place := after_backups.get(revision)) and (backup := visit.dataset.backup(place[0])):
             return Moment(backup.at, place[1], backup)
         return visit.moment_holding(list(after_backups), 0, revision)

@@ -69,13 +69,17 @@ class Visit:
     ) -> None:
         self.site, self.cache, self.dataset = site, cache, dataset
         self.parts, self.query = tuple(parts), query
-        self.origin = (
-            dataset.source if dataset.is_repository or dataset.is_live else str(Path(dataset.source).absolute())
-        )
-        """Where the data comes from. Two consoles may show files with the same name."""
+        self._origin = ""
         self.is_cheap = False
         """Whether the shown state is so small that reading it again and again is no load for etcd."""
         self.remarks: tuple[str, ...] = ()  # problems that were found when the shown state was opened
+
+    @property
+    def origin(self) -> str:
+        """Where the data comes from. Two consoles may show files with the same name."""
+        dataset = self.dataset
+        is_file = not (dataset.is_repository or dataset.is_live)
+        return self._origin or (str(Path(dataset.source).absolute()) if is_file else dataset.source)
 
     def given(self, name: str) -> str:
         """A value of the query; empty if it is missing."""
@@ -214,7 +218,7 @@ class Visit:
         at, revision, _ = moment or self.moment
         if at == LIVE:
             with self.cache.state(self.site.running(self.dataset)) as state:
-                self.origin = f"{self.origin} and {state.objects.source.describe()}"
+                self._origin = f"{self.origin} and {state.objects.source.describe()}"
                 yield state
             return
         with self.cache.state(self.dataset, at, revision) as state:
@@ -223,7 +227,7 @@ class Visit:
             if (live := state.live) is not None:
                 hidden = self.cache.remembered((self.dataset.name, "v2"), live.keys_of_version_2)
                 self.remarks += () if hidden is None else (hidden.sentence,)
-                self.origin, self.is_cheap = source.describe(), len(state.index) <= _FOLLOWED_KEYS
+                self._origin, self.is_cheap = source.describe(), len(state.index) <= _FOLLOWED_KEYS
             yield state
 
     @contextmanager
@@ -252,7 +256,7 @@ class Visit:
         """
         at, revision, _ = self.moment if moment is None else moment
         index = words.index("SOURCE")
-        before, after = (*words[:index], self.dataset.source), list(words[index + 1 :])
+        before, after = (*words[:index], self.dataset.source_of(at)), list(words[index + 1 :])
         if at:
             after += ["--at", f"{self._id(at)}@{revision}" if revision else at]
         elif revision:

@@ -22,7 +22,7 @@ from backstay.history.last_backups import all_last_backups
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from backstay.kube.finalizers import is_gone
 from backstay.kube.history.losses import Scope, present_in
-from backstay.kube.history.whole_state import LostObjects
+from backstay.kube.history.whole_state import LostObjects, StateChoice
 from backstay.kube.objects import Objects, Settings
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -32,6 +32,7 @@ from backstay.repository.repository import Repository
 from backstay.resolve.buckets import is_address
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import resolve
+from backstay.resolve.copy_choice import CopyChoice
 from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
@@ -44,6 +45,7 @@ from backstay.runtime.clock import Clock, SystemClock
 from backstay.sources.live_members import MemberHealth, members_of
 from backstay.telemetry import SilentReporter
 from backstay.text.values import Revision
+from backstay.undelete.copy_search import Copy, copies_of, search_copies
 from backstay.undelete.object_history import FindKeys, ObjectHistory, read_object_history
 from backstay.undelete.repository_search import state_search
 
@@ -67,6 +69,12 @@ class Dataset:
     is_repository: bool = False
     backed_up_to: str = ""
     """Of a running etcd: the repository for whose cluster backstay.toml may have the connection."""
+    has_all_copies: bool = False
+    """Whether the user has named no repository. Then `source` is the copy with the newest state, and may change."""
+    copies: CopyChoice | None = None
+    chosen_at: float = field(default=float("-inf"))
+    elsewhere: dict[str, tuple[str, Backup]] = field(default_factory=dict)
+    """The backups of other copies to which a page has pointed, each with its repository, by id."""
     has_objects: bool = True
     """Whether the dataset has Kubernetes objects. The value is right as soon as a page has read the dataset."""
     backups: tuple[Backup, ...] = ()
@@ -95,7 +103,13 @@ class Dataset:
 
     def backup(self, at: str) -> Backup | None:
         """The backup with this name in an address."""
-        return next((backup for backup in reversed(self.backups) if at in (backup.at, backup.id)), None)
+        own = next((backup for backup in reversed(self.backups) if at in (backup.at, backup.id)), None)
+        return self.elsewhere[at][1] if own is None and at in self.elsewhere else own
+
+    def source_of(self, at: str) -> str:
+        """The SOURCE that has the state `at`."""
+        backup = at.partition("@")[0]
+        return self.elsewhere[backup][0] if backup in self.elsewhere else self.source
 
 
 Status = Callable[[Dataset], ClusterStatus | None]
@@ -137,6 +151,7 @@ class Site:
     def backups(self, dataset: Dataset, *, within: float = FRESH_SECONDS) -> tuple[Backup, ...]:
         """The backups of a dataset, oldest first, as they were at most `within` seconds ago. Raises the errors of opening it."""
         with dataset.lock:
+            self._follow_best_copy(dataset)
             if dataset.is_repository and self.clock.monotonic() - dataset.read_at > within:
                 with self.repository(dataset) as repository:
                     documents = _documents(repository)
@@ -147,6 +162,20 @@ class Site:
                         dataset.spans, dataset.listed = dataset.find_spans(), documents
                 dataset.read_at = self.clock.monotonic()
             return dataset.backups
+
+    def _follow_best_copy(self, dataset: Dataset) -> None:
+        if not dataset.has_all_copies or self.clock.monotonic() - dataset.chosen_at <= FRESH_SECONDS:
+            return
+        sources = replace(self._sources_of(dataset), cluster=dataset.cluster)
+        dataset.copies = copies = sources.of_all_copies("", SilentReporter()).copies
+        dataset.chosen_at = self.clock.monotonic()
+        if copies is not None and copies.best.name != dataset.source:
+            _remember_elsewhere(dataset, dataset.source, dataset.backups)  # open pages still point to them
+            dataset.source, dataset.read_at = copies.best.name, float("-inf")
+
+    def _read_other_copy(self, dataset: Dataset, name: str) -> None:
+        with self.repository(replace(dataset, source=name)) as repository:
+            _remember_elsewhere(dataset, name, read_backups(repository, dataset.cluster))
 
     def overview(self, dataset: Dataset) -> tuple[tuple[Backup, ...], ClusterStatus | None]:
         """The backups of a repository as they are now, and its status.
@@ -224,17 +253,26 @@ class Site:
     def object_history(self, dataset: Dataset, find_keys: FindKeys) -> ObjectHistory:
         """The versions of an object in a repository, as `kube history` reads them. Raises the errors of opening it."""
         sources = self._with_its_etcd(dataset)
-        return read_object_history(sources, dataset.source, self._settings, find_keys, SilentReporter(), self._keys)
+        history = read_object_history(sources, dataset.source, self._settings, find_keys, SilentReporter(), self._keys)
+        for name in {version.copy for version in history.versions} - {""}:
+            self._read_other_copy(dataset, name)
+        return history
 
     def last_deletions(self, dataset: Dataset, live: Objects, namespace: str | None) -> list[LostObjects]:
         """What the last accidents in a repository have left missing, as `kube lost` finds it. Raises the errors of reading."""
         sources = self._with_its_etcd(dataset)
         present = present_in(live)
-        with (
-            RecentHistory(sources, self._settings, self._keys, present) as history,
-            state_search(sources, dataset.source, self._settings, SilentReporter(), history, self._keys) as search,
-        ):
-            choice = search.choose(Scope(namespace=namespace), present)
+
+        def search_in(copy: Copy) -> StateChoice:
+            with state_search(
+                copy.sources, copy.source, self._settings, SilentReporter(), history, self._keys
+            ) as search:
+                return search.choose(Scope(namespace=namespace), present)
+
+        with RecentHistory(sources, self._settings, self._keys, present) as history:
+            copy, choice, _ = search_copies(copies_of(dataset.source, sources), search_in)
+        if copy.source != dataset.source:
+            self._read_other_copy(dataset, copy.source)
         losses = () if choice.accident is None else choice.accident.deletions.values()
         last = LostObjects(
             objects=tuple(one.object for one in losses if is_gone(present(one.object))), at=choice.likely.at
@@ -242,7 +280,8 @@ class Site:
         return [lost for lost in (last, *choice.likely.passed_over) if lost.objects]
 
     def _with_its_etcd(self, dataset: Dataset) -> Sources:
-        return replace(_with_configured_etcd(self._sources_of(dataset), self.running(dataset)), cluster=dataset.cluster)
+        sources = _with_configured_etcd(self._sources_of(dataset), self.running(dataset))
+        return replace(sources, cluster=dataset.cluster, copies=dataset.copies)
 
     def _sources_of(self, dataset: Dataset) -> Sources:
         access = self._sources.access
@@ -263,7 +302,8 @@ class Site:
             revision = 0
             sources = self._with_its_etcd(dataset)
         settings = replace(self._settings, at=Revision(revision))
-        with opened_objects(sources, dataset.source, settings, SilentReporter(), at=at, keys=self._keys) as objects:
+        source = dataset.source_of(at)
+        with opened_objects(sources, source, settings, SilentReporter(), at=at, keys=self._keys) as objects:
             yield objects
 
 
@@ -276,6 +316,11 @@ def _with_configured_etcd(sources: Sources, running: Dataset) -> Sources:
     if named is None or (cluster := named.configuration.clusters.get(running.cluster)) is None:
         return sources
     return replace(sources, connection=configured_connection(cluster, sources.connection, access.environment))
+
+
+def _remember_elsewhere(dataset: Dataset, source: str, backups: Sequence[Backup]) -> None:
+    """Only its id tells a backup from the one of the same time in another copy."""
+    dataset.elsewhere.update({backup.id: (source, replace(backup, at=backup.id)) for backup in backups})
 
 
 def _documents(repository: Repository) -> frozenset[str]:

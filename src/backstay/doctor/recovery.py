@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import assert_never
 
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.facts import Facts, Part, Peer, Refusal, RestoreSource, StoredFacts
+from backstay.doctor.facts import EarlierHistory, Facts, Part, Peer, Refusal, RestoreSource, StoredFacts
 from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
 from backstay.doctor.service import DOCTOR, doctor_on, etcd_log, forbid_new_cluster, is_pod_address, restart_steps
@@ -513,10 +513,19 @@ def _best_source(facts: Facts) -> RestoreSource | None:
     own, backup = facts.stored.source if isinstance(facts.stored, StoredFacts) else None, facts.newest_backup
     if backup is None:
         return own
+    if isinstance(earlier := facts.earlier, EarlierHistory) and not earlier.suspected:
+        return _file_before_loss(facts, earlier)
     best = best_sources(facts.saved) if isinstance(facts.saved, ClusterState) else []
     if own is not None and len(best) != 1:
         return None
     return own if own is not None and best[0].is_own else RestoreSource(backup.path, backup.revision or 0)
+
+
+def _file_before_loss(facts: Facts, earlier: EarlierHistory) -> RestoreSource | None:
+    """The backup that proves a loss has the data. A newer file may have been saved from the emptied etcd."""
+    sound = [file for file in facts.own_backups if not file.problem]
+    proof = (file for file in reversed(sound) if file.path == earlier.source or file.revision == earlier.revision)
+    return next((RestoreSource(file.path, earlier.revision) for file in proof), None)
 
 
 def _named_backup(facts: Facts, source: RestoreSource | None) -> Command:

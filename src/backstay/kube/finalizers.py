@@ -34,6 +34,7 @@ _CONSEQUENCES = {
     "external-provisioner.volume.kubernetes.io/finalizer": "with the policy Delete, the storage driver deletes the data",
     "service.kubernetes.io/load-balancer-cleanup": "the cloud deletes the load balancer and releases its address",
     "batch.kubernetes.io/job-tracking": "it is deleted when its Job has counted it",
+    "external-attacher": "it is deleted when the storage driver has detached the disk from its node",
     "resources-finalizer.argocd.argoproj.io": "if Argo CD runs, it deletes everything that the application deployed",
 }
 _UNKNOWN = "if the finalizer's controller runs, it deletes what the object stands for, possibly outside the cluster"
@@ -94,6 +95,11 @@ def finalizers_of(json: JsonObject | None) -> tuple[str, ...]:
 def foreign_finalizers(json: JsonObject | None) -> tuple[str, ...]:
     """The finalizers that only a program other than Kubernetes removes."""
     return tuple(name for name in finalizers_of(json) if name not in OWN_FINALIZERS)
+
+
+def cleanup_finalizers(json: JsonObject | None) -> tuple[str, ...]:
+    """The `foreign_finalizers` whose controller may delete something. That of an attacher only waits for a detachment."""
+    return tuple(name for name in foreign_finalizers(json) if not name.startswith("external-attacher/"))
 
 
 def without_deletion(json: JsonObject) -> JsonObject:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable
 
+from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
 from backstay.formats.deletion import Deletion
 from backstay.history.holds import LossFinding, warnings_among
@@ -59,10 +61,12 @@ def warn_if_extra(repository: Repository, newest: Manifest, access: Access, repo
 
 def warn_of_deletions(repository: Repository, state: State, access: Access, reporter: Reporter) -> None:
     """Name the deletions before `state` that this host knows, and whose objects it lacks. Raises the errors of the storage."""
+    point = state.point
+    if not os.path.exists(StateDirectory(access.state_directory).cluster(point.cluster).deletions):
+        return
     from backstay.backups.deletions.lacks import deletion_notices
     from backstay.backups.deletions.look import read_log
 
-    point = state.point
     deletions = read_log(access.state_directory, point.cluster).deletions
     if deletions and (facts := readable_facts(repository, point)) is not None:
         points = read_catalogue(repository).points

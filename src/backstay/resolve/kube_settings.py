@@ -13,6 +13,7 @@ from backstay.errors.suggest import advice, suggests
 from backstay.resolve.decryption_keys import decryption_of, read_text
 from backstay.resolve.sources import Sources, has_several_backups
 from backstay.resolve.store_keys import is_configuration
+from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 from backstay.text.values import Revision
@@ -40,7 +41,7 @@ class KubeSettings:
     @contextmanager
     def open(self, source: str, reporting: Reporter, *, at: str | None = None) -> Iterator[Objects]:
         """The objects of `source`. Raises the errors of `Sources.open`, and `ENCRYPTION_CONFIG_INVALID`."""
-        from backstay.resolve.point_in_time import opened_objects
+        from backstay.resolve.point_in_time import opened_objects, period_of_opened
 
         wanted = self.sources.at if at is None else at
         revision = self.revision if at is None else 0
@@ -50,7 +51,11 @@ class KubeSettings:
         settings = self.settings(revision)
         try:
             with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
-                yield objects
+                try:
+                    yield objects
+                except errors.ObjectNotFound as missing:
+                    missing.why = missing.why or period_of_opened(objects, SystemClock().now())
+                    raise
         except errors.EndpointUnreachable as problem:
             if source == "live" and not suggests(problem.next_step, "doctor"):
                 problem.next_step = advice(

@@ -22,6 +22,7 @@ from backstay.resolve.sources import Sources, find_repository, has_several_backu
 from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter, SilentReporter
+from backstay.text.times import moment_text
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:  # most sources are files
@@ -70,6 +71,14 @@ def opened_objects(
 def names_revision(at: str) -> bool:
     """Whether `at` is a `state_name` with a revision, which may be only in etcd's recent history."""
     return _REVISION_OF_BACKUP.fullmatch(at) is not None
+
+
+def is_same_revision(one: str, other: str) -> bool:
+    """Whether two values of `state_name` have the same revision of the same lineage."""
+    first, second = (_REVISION_OF_BACKUP.fullmatch(at) for at in (one, other))
+    if first is None or second is None:
+        return one == other
+    return first.group("lineage", "revision") == second.group("lineage", "revision")
 
 
 def _after_backup(
@@ -139,6 +148,19 @@ def label_of_opened(objects: Objects) -> str:
     elif isinstance(source, StoredSource):
         name = source.path.absolute().name
     return f"{name}@{objects.revision}"
+
+
+def period_of_opened(objects: Objects, now: datetime) -> str:
+    """The sentence with which "nothing found" names what was read of a repository; empty for other sources."""
+    from backstay.sources.repository.source import RepositorySource
+
+    source = _undecrypted(objects)
+    if not isinstance(source, RepositorySource):
+        return ""
+    backup = f"the backup of {moment_text(source.point.manifest.time, now)} UTC"
+    if objects.revision == source.point.facts.revision:
+        return f"read only {backup}"
+    return f"read only revision {objects.revision}, {'after' if objects.revision > source.point.facts.revision else 'in'} {backup}"
 
 
 def _undecrypted(objects: Objects) -> Source:

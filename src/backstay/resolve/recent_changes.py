@@ -23,9 +23,7 @@ if TYPE_CHECKING:
 Connect = Callable[[], ConnectionOptions]
 
 
-def save_recent_changes(  # used by: kube commands
-    cluster: Cluster, access: Access, connect: Connect
-) -> Mapping[str, ArchiveReport]:
+def save_recent_changes(cluster: Cluster, access: Access, connect: Connect) -> Mapping[str, ArchiveReport]:
     """Let the archive catch up, as a run of the timer does. This makes no backup, and raises nothing.
 
     Returns the report of each repository; none without `keep_changes`. A repository has every change up to the `revision` of its

@@ -2,40 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.durable.room import using_reserve
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import current_shell
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import advice, fragment
 from backstay.kube.api_server import ApiServer, Served, read_access
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from backstay.kube.api_server.watchdog import WatchedApiServer
-from backstay.kube.export.references import CONTAINERS, Reference
-from backstay.kube.objects import Objects
 from backstay.kube.patches.patch_file import Patch, read_patches
-from backstay.kube.resource_arguments import chosen, excluded_by, refuse_excluded, replaced, warn_if_absent
+from backstay.kube.resource_arguments import warn_if_absent
 from backstay.kube.restore.live_objects import Living
-from backstay.kube.restore.namespace_copy import NamespaceCopy, copy_namespace
+from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.restore import Restore
-from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Action, Plan
+from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.safe_access import text
 from backstay.resolve.host_cleanup import UNDO_KEPT_FOR, remove_old_restore_files
 from backstay.resolve.host_root import host_root
 from backstay.resolve.known_keys import KnownKeys
+from backstay.resolve.point_in_time import period_of_opened
+from backstay.telemetry.details import tell_detail
 from backstay.text.escapes import escaped
-from backstay.text.values import duration_seconds
 from backstay.undelete.caller import Caller
 from backstay.undelete.request import RestoreRequest
+from backstay.undelete.selection_restore import OpenState, SelectionRestore
 from backstay.undelete.state_finder import ChosenState, StateFinder
 from backstay.undelete.state_read import StateRead
 from backstay.undelete.undo import EarlierUndo, earlier_undos, undo_command
-
-_WAIT = "5m"
-_WAIT_FOR_FINALIZERS = "30s"
+from backstay.undelete.whole_accident import covers, has_all, may_widen, steps_beyond, widened
 
 
 @contextmanager
@@ -53,9 +52,21 @@ def open_job(request: RestoreRequest, caller: Caller, environment: Mapping[str, 
         yield RestoreJob(request, patches, caller, api, opened)
 
 
-class RestoreJob:
-    """Call `plan`, `carry_out` and `finish`, in this order. A dry run only plans."""
+class Planned(NamedTuple):
+    """A plan, and what carries it out."""
 
+    selection: SelectionRestore
+    restore: Restore
+    plan: Plan
+
+
+class RestoreJob:
+    """Call `plan`, `carry_out` and `finish`, in this order. A dry run only plans.
+
+    In between, a person may `choose` the `whole` plan instead.
+    """
+
+    _selection: SelectionRestore
     _restore: Restore
 
     def __init__(
@@ -65,51 +76,77 @@ class RestoreJob:
         self._patches = patches
         self._caller = caller
         self._reporter = caller.reporter
+        self._opened = opened
         self.api = api
-        served = Served(api)
-        served.require_cluster()
-        self._living = Living(api, served, request.namespace)
-        typed = replace(request.kube, known_keys=KnownKeys(request.kube.sources, request.source))
-        self._finder = StateFinder(caller, typed, request.source, request.cluster_options(), request.copy_options)
-        self.choice = choice = self._choose_state(opened)
-        sources = choice.kube.with_other(choice.source, request.missing_in, self._reporter)
-        self.stored, self._later = opened.enter_context(sources)
-        self.state = StateRead(caller, choice.source, self.stored, typed, choice.kube.sources.at)
-        self._excluded = excluded_by(request.exclude, self.stored, request.namespace, self._living.has_anywhere)
+        self._served = Served(api)
+        self._served.require_cluster()
+        self._living = Living(api, self._served, request.namespace)
+        self._typed = replace(request.kube, known_keys=KnownKeys(request.kube.sources, request.source))
+        self._finder = StateFinder(caller, self._typed, request.source, request.cluster_options(), request.copy_options)
+        self.choice = self._choose_state(opened)
+        self.state = self._open(self.choice)
         self._reminder = opened.enter_context(ExitStack())
-        self.copy: NamespaceCopy | None = None
+        self.whole: Planned | None = None
+        """The restore of the whole accident, if a person can choose it and it does more than the selection."""
         self.undo_command = ""
         """Puts back what `carry_out` has replaced or deleted."""
         self.earlier_undos: list[EarlierUndo] = []
-        self._named_for_replacement: frozenset[Reference] = frozenset()
         self._has_written = False
 
+    @property
+    def copy(self) -> NamespaceCopy | None:
+        """The copy of a namespace that is restored, after `plan`."""
+        return self._selection.copy
+
+    @property
+    def has_person(self) -> bool:
+        """Whether somebody at a terminal can choose a plan."""
+        return self._caller.choose is not None and not self._caller.dry_run
+
+    @property
+    def namespace(self) -> str | None:
+        """The namespace that the user has selected."""
+        return self._request.namespace
+
     def plan(self) -> Plan | None:
-        """The plan; None, after a warning, if the state has nothing that the user has asked for.
+        """The plan of the selection; None, after a warning, if the state has nothing that the user has asked for.
 
         Raises the errors of `Restore.plan`, and `NamespaceEnding`.
         """
         request = self._request
-        if request.namespace is not None and request.to_namespace is not None:
-            if warn_if_absent([self.stored], (), request.namespace, self._reporter):
-                return None
-            with self._reporter.waiting("reading the namespace"):
-                self.copy = copy_namespace(self.stored, request.namespace, request.to_namespace, self._excluded)
-        wanted, overwritten = self._selection()
-        self._reminder.enter_context(self.state.named_in_advice())
-        self._restore = self._new_restore(wanted, overwritten)
+        if request.to_namespace and warn_if_absent([self.state.objects], (), request.namespace, self._reporter):
+            return None
+        with self._reporter.waiting("reading the selected objects"):
+            self._selection = SelectionRestore(request, self.state, self._patches, self.api, self._living)
+        self._reminder.enter_context(self.state.name.named_in_advice())
+        self._restore = self._selection.new_restore()
         if not self._caller.dry_run:
             with self._reporter.waiting("waiting until deleted namespaces are gone"):
                 self._restore.wait_for_namespaces()
         with self._reporter.waiting("comparing with the cluster"):
-            plan = self._restore.plan(asks=self._caller.choose is not None and not self._caller.dry_run)
-        if not plan.steps and not plan.added and self._warn_of_empty_selection(wanted):
+            plan = self._restore.plan()
+        if not plan.steps and not plan.added and self._warn_of_empty_selection():
             return None
-        if wanted.keys and any(step.identity.kind == "PersistentVolumeClaim" for step in plan.of(Action.KEEP)):
-            self._reporter.note(
-                "the PersistentVolumeClaim already exists. A backup of etcd does not contain the volume's files: restore them "
-                "from a backup of your storage"
-            )
+        with self._reporter.waiting("looking for the rest of the accident"):
+            wider = self._widen(plan)
+            if self.has_person:
+                self.whole = self._plan_whole(plan, wider)
+        if any(map(_is_untouched_claim, plan.of(Action.KEEP))):
+            self._reporter.note("the PersistentVolumeClaim still has its volume; etcd does not store the files in it")
+        if not plan.changes_cluster and plan.is_complete and not plan.outside:
+            self._note_period()
+        return plan
+
+    def choose(self, plan: Plan, *, takes_all: bool) -> Plan:
+        """The plan that a person has chosen: the `whole` one, or that of the selection without what the whole one adds."""
+        if self.whole is not None and takes_all:
+            self._selection, self._restore, plan = self.whole
+            self.state = self._selection.state
+        elif self.whole is not None:
+            offered = {step.reference for step in self.whole.plan.writing}
+            for step in plan.of(Action.CONFLICT):
+                step.is_declined = step.reference in offered
+        plan.is_chosen = True
         return plan
 
     def abandoned_plan(self) -> Plan:
@@ -124,28 +161,27 @@ class RestoreJob:
             with self._reporter.waiting(f"restoring {len(plan.attempted)} objects"):
                 self._restore.run(plan)
         except KeyboardInterrupt:
+            way_back = advice("\nto undo what was replaced, run `{}`", self.undo_command) if self.undo_command else ""
             raise errors.INTERRUPTED.error(
                 "the restore was interrupted",
                 why="some objects are not restored yet",
-                next_step="run the same command again to restore the others",
+                next_step=advice("run the same command again to restore the others{}", way_back),
             ) from None
-        accident = self.choice.found.whole_accident if self.choice.found else None
-        restore = self.state.restore_at(accident.at if accident else "")
+        accident = self.choice.whole_accident
+        restore = self.state.name.restore_at(accident.at if accident else "")
         with self._reporter.waiting("looking for other missing objects"):
             self._restore.find_other_losses(plan, accident, fragment("{}{}", restore, self._request.target_options))
+            if self._selection.request is self._request:
+                self._widen(plan)
 
-    def finish(self, plan: Plan) -> None:
-        """Back the result up. Raises an error unless the selection is as in the chosen state."""
+    def finish(self, plan: Plan) -> list[errors.BackstayError]:
+        """Back the result up. Returns the `remarks` of `ResultCheck`, and raises the errors of its `require_success`."""
         if self._has_written and not self._request.into_other_cluster:
-            self._finder.back_up_result(self._living.present)
-        check = self._restore.result_check()
+            self._finder.save_result(self._living.present)
+        check = self._restore.result_check(plan)
         check.require_success(plan)
-        self._reminder.close()  # the next advice names another state
-        check.require_no_doubt(plan)
-
-    @property
-    def _objects(self) -> Objects:
-        return self.stored if self.copy is None else self.copy.objects
+        self._reminder.close()  # the advice of a remark names another state
+        return list(check.remarks(plan))
 
     def _choose_state(self, opened: ExitStack) -> ChosenState:
         if self._request.missing_in is not None:
@@ -154,62 +190,63 @@ class RestoreJob:
             return self._finder.newest()
         return opened.enter_context(self._finder.for_restore(self._request.scope, self._living.present))
 
-    def _selection(self) -> tuple[Wanted, frozenset[bytes]]:
-        """What the words of the request mean in the chosen state, and the keys of all objects that may be overwritten."""
-        request = self._request
-        objects = self._objects
-        namespace = request.to_namespace or request.namespace
-        named = chosen(request.words, objects, namespace, self._living.has if request.prune else None)
-        single, whole_types = replaced(request.overwrite, objects, namespace)
-        replaceable = {key: objects.layout.identify(key) for key in replaced(request.replace, objects, namespace)[0]}
-        self._named_for_replacement = self._references(single.union(replaceable))
-        # An update is enough for most objects. A namespace or a definition stands for the finalizers in it.
-        single |= {key for key, identity in replaceable.items() if identity and identity.kind not in CONTAINERS}
-        refuse_excluded(self._excluded, objects, named.resources, named.keys | single)
-        types = () if named.keys or "all" in request.words else named.resources
-        wanted = Wanted(
-            resources=named.resources,
-            keys=named.keys | single if named.keys else named.keys,
-            namespace=namespace,
-            labels=request.labels,
-            missing_in=self._later,
-            overwritten=single,
-            replaceable=self._references(replaceable),
-            excluded=self._excluded,
-            patches=self._patches,
-            copied_from=self.copy.original if self.copy else "",
-            not_copied=self.copy.left_out if self.copy else (),
-            named_types=frozenset(resource.group_resource for resource in types),
-            with_volumes=request.with_volumes,
-        )
-        return wanted, single | whole_types
+    def _open(self, choice: ChosenState) -> OpenState:
+        sources = choice.kube.with_other(choice.source, self._request.missing_in, self._reporter)
+        objects, later = self._opened.enter_context(sources)
+        name = StateRead(self._caller, choice.source, objects, self._typed, choice.kube.sources.at)
+        return OpenState(objects=objects, later=later, name=name, choice=choice)
 
-    def _references(self, keys: Iterable[bytes]) -> frozenset[Reference]:
-        return frozenset(Reference.to(identity) for identity in map(self._objects.layout.identify, keys) if identity)
+    def _widen(self, plan: Plan) -> SelectionRestore | None:
+        """Record in `plan` what else the accident has taken, and make its printed commands cover that too."""
+        plan.outside, plan.whole_command = [], ""
+        accident = self.choice.whole_accident
+        if accident is None or not may_widen(self._request):
+            return None
+        try:
+            if not (outside := self._restore.outside_objects(plan, accident)):
+                return None
+            state = self.state
+            if not has_all(state.objects, outside):  # the accident has begun outside of the selection
+                kube = replace(self.choice.kube, sources=replace(self.choice.kube.sources, at=accident.at))
+                state = self._open(replace(self.choice, kube=kube))
+            request = widened(self._request, plan, outside, self._selection.replaceable)
+            selection = SelectionRestore(request, state, (), self.api, Living(self.api, self._served, None))
+            restore = selection.new_restore()
+            whole = restore.plan()
+        except errors.BackstayError as problem:  # a user may have rights in one namespace only
+            tell_detail(f"the rest of the accident cannot be planned: {problem.what}")
+            return None
+        if not (beyond := steps_beyond(plan, whole)) or not covers(whole, plan):
+            return None
+        plan.outside, plan.whole_command = beyond, whole.next_command or restore.same_command
+        if plan.next_command:
+            plan.next_command = plan.whole_command
+        if plan.other_losses is not None:
+            plan.other_losses = plan.other_losses._replace(command=plan.whole_command)
+        return selection
 
-    def _new_restore(self, wanted: Wanted, overwritten: frozenset[bytes]) -> Restore:
-        request = self._request
-        return Restore(
-            self.api,
-            self._objects,
-            wanted,
-            overwrite=overwritten,
-            wait_seconds=duration_seconds(request.wait or _WAIT),
-            finalizer_seconds=duration_seconds(request.wait or _WAIT_FOR_FINALIZERS),
-            selection=request.selection,
-            is_other_cluster=request.into_other_cluster,
-            prunes=request.prune,
-            earlier=self.choice.found.earlier if self.choice.found else None,
-            command=fragment("{}{}", self.state.restore, request.target_options),
-            helm_options=request.cluster_options("--kube-context"),
-        )
+    def _plan_whole(self, named: Plan, wider: SelectionRestore | None) -> Planned | None:
+        if wider is None and not named.next_command:
+            return None
+        selection = wider or self._selection
+        restore = selection.new_restore()
+        plan = restore.plan(takes_all=True)
+        plan.outside = steps_beyond(named, plan) if wider else []
+        return Planned(selection, restore, plan) if plan.changes_cluster else None
 
-    def _warn_of_empty_selection(self, wanted: Wanted) -> bool:
+    def _note_period(self) -> None:
+        if period := self.choice.period or period_of_opened(self.state.objects, self._caller.clock.now()):
+            self._reporter.note(period)
+
+    def _warn_of_empty_selection(self) -> bool:
         """Returns whether the state lacks the very types or the namespace."""
-        if warn_if_absent([self._objects], wanted.resources, wanted.namespace, self._reporter):
-            self._reporter.note(
-                "another backup of this cluster may have the missing objects: run the same command with that backup as SOURCE"
-            )
+        wanted = self._selection.wanted
+        if warn_if_absent([self._selection.objects], wanted.resources, wanted.namespace, self._reporter):
+            self._note_period()
+            if not self.choice.period:
+                self._reporter.note(
+                    "another backup of this cluster may have the missing objects: run the same command with that backup as SOURCE"
+                )
             return True
         if wanted.labels is not None and wanted.missing_in is None:
             self._reporter.warn(escaped(f"no selected object of the backup has the labels {self._request.selector}"))
@@ -220,12 +257,19 @@ class RestoreJob:
         undo_file = directory / f"{self._caller.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
         remove_old_restore_files(directory)
         cluster = self._request.cluster_options()
-        self.earlier_undos = list(earlier_undos(plan, self._named_for_replacement, self._living, directory, cluster))
+        named = self._selection.named_for_replacement
+        self.earlier_undos = list(earlier_undos(plan, named, self._living, directory, cluster))
         with using_reserve():
             self._restore.prepare(plan, undo_file)
         if plan.replaced:
             self.undo_command = undo_command(plan, undo_file, cluster)
             self._reporter.note(
-                f"the objects that are replaced or deleted are saved for {UNDO_KEPT_FOR.days} days, without encryption; "
-                f"`{self.undo_command}` puts them back"
+                f"the objects that are replaced or deleted are saved for {UNDO_KEPT_FOR.days} days, without encryption, "
+                f"in {directory}"
             )
+
+
+def _is_untouched_claim(step: Step) -> bool:
+    """Who names a claim that nothing has happened to probably misses files."""
+    is_same = text(step.living, "metadata", "uid") == text(step.stored, "metadata", "uid")
+    return step.identity.kind == "PersistentVolumeClaim" and step.is_named and is_same

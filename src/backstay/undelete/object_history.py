@@ -1,13 +1,13 @@
-"""All kept versions of one object: those in the backups of a repository, in its archive, and in the running etcd.
+"""All kept versions of one object: those in the backups and archives of all copies, and in the running etcd.
 
 A week of the archive has thousands of batches. They are read one backup at a time, and of each only the part that can have the key.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 from itertools import compress, count
@@ -29,6 +29,7 @@ from backstay.repository.lineage.locked_backups import key_needed
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.selection import LATEST, choose_point
 from backstay.repository.repository import Repository
+from backstay.resolve.point_in_time import state_name
 from backstay.resolve.recent_history import HistoryPart, RecentHistory, sources_of_cluster
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
@@ -38,6 +39,7 @@ from backstay.telemetry import Progress, Reporter
 from backstay.text.plural import counted, plural
 from backstay.text.times import moment_text
 from backstay.text.values import Revision
+from backstay.undelete.copy_search import copies_of
 
 FindKeys = Callable[[Objects], Sequence[bytes]]
 """The keys that the object may have in a state. Raises `RESOURCE_UNKNOWN` if that state does not know its type."""
@@ -51,6 +53,10 @@ class KeptVersion(NamedTuple):
     deleted: Moments = Moments("", "")
     after_backup: tuple[str, int] | None = None
     """If it was found in the changes after a backup: the id of that backup, and a revision at which it can be read."""
+    copy: str = ""
+    """The repository that has it, if that is not the one with the newest state."""
+    state: str = ""
+    """The --at of a state that has it; empty if it was not read from a repository."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -63,6 +69,13 @@ class Period:
     """The number of backups that no available key decrypts."""
     has_gaps: bool = False
     problem: str = ""
+    ranges: list[tuple[int, int]] = field(default_factory=list)
+    """The revisions that were read, each pair from the first to the last."""
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether it has every change between its ends."""
+        return not (self.has_gaps or self.problem or self.locked)
 
     def describe(self, now: datetime) -> str:
         """Such as `read from 27 Dec 02:00 UTC up to the running etcd`."""
@@ -92,7 +105,72 @@ def read_object_history(
     reporter: Reporter,
     keys: Sequence[Path] = (),
 ) -> ObjectHistory:
-    """The history in the repository `source`. `keys` are those of an encrypted store. Raises the errors of `Sources.open`."""
+    """The history in the repository `source`, and in the other copies of `sources` where it has gaps.
+
+    `keys` are those of an encrypted store. Raises the errors of `Sources.open`.
+    """
+    history = _read_copy(sources, source, settings, find_keys, reporter, keys)
+    beginnings = {copy.name: copy.oldest for copy in sources.copies.others} if sources.copies else {}
+    for copy in copies_of(source, sources)[1:]:
+        oldest = beginnings[copy.source]
+        if history.period.is_whole and oldest is not None and oldest >= history.period.since:
+            continue
+        try:
+            other = _read_copy(copy.sources, copy.source, settings, find_keys, reporter, keys)
+        except errors.BackstayError as problem:
+            reporter.warn(f"{copy.source} may have more versions, but cannot be read: {problem.what}")
+            continue
+        versions = [version._replace(copy=copy.source) for version in other.versions]
+        history = ObjectHistory(merged(history.versions, versions), _joined(history.period, other.period))
+    return history
+
+
+def merged(own: Sequence[KeptVersion], other: Sequence[KeptVersion]) -> Sequence[KeptVersion]:
+    """The versions of two copies. Only those since the last restore of etcd are joined, because revisions repeat before it."""
+    own_earlier, own_last = _split_at_restore(own)
+    other_earlier, other_last = _split_at_restore(other)
+    by_revision = {version.revision: version for version in own_last}
+    for version in other_last:
+        if by_revision.setdefault(version.revision, version).object != version.object:
+            return own  # the other copy ends in another history
+    joined = list(own_earlier or other_earlier)
+    for revision in sorted(by_revision):
+        if by_revision[revision].object != (joined[-1].object if joined else None):
+            joined.append(by_revision[revision])
+    return joined
+
+
+def has_gaps(ranges: Iterable[tuple[int, int]]) -> bool:
+    """Whether a revision between these `ranges` lies in none of them."""
+    reached = None
+    for first, last in sorted(ranges):
+        if reached is not None and first > reached:
+            return True
+        reached = max(reached or last, last)
+    return False
+
+
+def _split_at_restore(versions: Sequence[KeptVersion]) -> tuple[Sequence[KeptVersion], Sequence[KeptVersion]]:
+    start = len(versions) - 1
+    while start > 0 and versions[start - 1].revision < versions[start].revision:
+        start -= 1
+    return versions[: max(start, 0)], versions[max(start, 0) :]
+
+
+def _joined(own: Period, other: Period) -> Period:
+    ranges = [*own.ranges, *other.ranges]
+    return replace(
+        own,
+        since=min(own.since, other.since),
+        locked=max(own.locked, other.locked),
+        has_gaps=has_gaps(ranges),
+        ranges=ranges,
+    )
+
+
+def _read_copy(
+    sources: Sources, source: str, settings: Settings, find_keys: FindKeys, reporter: Reporter, keys: Sequence[Path]
+) -> ObjectHistory:
     named = find_repository(source, sources.access)
     assert named is not None
     location, _, access = named
@@ -219,9 +297,17 @@ class _HistoryReader:
     def _add(self, point: Manifest, versions: Sequence[KeptVersion]) -> None:
         found = self._found.setdefault(self._history_of(point), {})
         for version in versions:
-            found.setdefault(version.revision, version)
+            found.setdefault(version.revision, version._replace(state=self._state_with(version, point)))
+
+    def _state_with(self, version: KeptVersion, point: Manifest) -> str:
+        if version.after_backup is not None:
+            return "{}@{}".format(*version.after_backup)
+        facts = self._timeline.facts(point)
+        first = facts.revision if point.is_state_only else facts.compact_revision
+        return state_name(point.id, facts.revision, max(version.revision, first))
 
     def _note_range(self, point: Manifest, first: int, last: int) -> None:
+        self._period.ranges.append((first, last))
         history = self._history_of(point)
         reached = self._reached.get(history, first)
         self._period.has_gaps |= first > reached

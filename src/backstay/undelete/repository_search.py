@@ -96,7 +96,13 @@ class StateSearch:
             self._unless_archive_is_locked(choice.likely)
         if choice.accident is None or not choice.accident.is_named or choice.likely.gap is not None:
             self._unless_skipped(choice.likely)
-        return choice
+        points = self._timeline.points
+        if choice.accident is None:
+            return replace(choice, read_since=points[len(self._behind_horizon)].time)
+        first = choice.accident.first
+        is_in_last = self._ends[first.losses].point.id == points[-1].id
+        has_passed_it = first.revision >= self._timeline.facts(points[-1]).revision
+        return replace(choice, is_after_last_backup=is_in_last and has_passed_it)
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
         """As `choose`, but the search ends at the newest stored state if that has `scope`: a copy undoes no old deletion."""

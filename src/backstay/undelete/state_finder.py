@@ -7,36 +7,37 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
-from pathlib import Path
 
 from backstay import errors
-from backstay.backups.create.live_snapshot import read_cluster
-from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, arguments, fragment, options, suggest
+from backstay.errors.suggest import NO_COMMAND, Command, advice, arguments, fragment, options
+from backstay.kube.history.accidents import Reach
 from backstay.kube.history.edits import last_write
 from backstay.kube.history.losses import Present, Scope
 from backstay.kube.history.state_choice import choose_for_restore
 from backstay.kube.history.whole_state import Gap, LostObjects, StateChoice, Version, WholeState
 from backstay.kube.restore.other_losses import naming, summary
 from backstay.kube.safe_access import text
-from backstay.policy.retention.policy import EXTRA_KEPT
 from backstay.resolve.folders import is_folder, older_snapshots
 from backstay.resolve.kube_settings import KubeSettings
-from backstay.resolve.point_in_time import is_live, names_revision
+from backstay.resolve.point_in_time import is_live, is_same_revision, names_revision
 from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
 from backstay.resolve.sources import find_repository
 from backstay.sources.open import LIVE
-from backstay.telemetry import Reporter
+from backstay.telemetry import Reporter, SilentReporter
 from backstay.telemetry.details import tell_detail
 from backstay.text.escapes import escaped
 from backstay.text.times import moment_text
 from backstay.text.values import span_text
 from backstay.undelete.caller import Caller
+from backstay.undelete.copy_search import Copy, CopyAnswer, copies_of, search_copies
 from backstay.undelete.folder_search import FolderSearch
-from backstay.undelete.history_backup import back_up_history, ends_with_extra_backup
+from backstay.undelete.last_minutes import LastMinutes
 from backstay.undelete.repository_search import StateSearch, state_search
 
 _MOST_FIELDS = 3
 _SEARCHING = "looking for the last accident"
+
+Choose = Callable[[StateSearch | FolderSearch], StateChoice]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +50,12 @@ class ChosenState:
     warnings: tuple[str, ...] = ()
     gap: Gap | None = None
     """The time whose changes may be missing."""
+    whole_accident: LostObjects | None = None
+    """What the accident after this state has deleted in any scope; None if no history tells that."""
+    reach: Reach | None = None
+    """Of the accident after this state; None if no search has led to this state."""
+    period: str = ""
+    """What the search has read, as a sentence."""
 
 
 class StateFinder:
@@ -66,16 +73,15 @@ class StateFinder:
         copy_options: Command = NO_COMMAND,
     ) -> None:
         self._copy_options = copy_options
-        self._why_unsaved = ""
-        """Why a restore could not store etcd's history."""
         self._caller = caller
         self._source = source
         self._cluster_options = cluster_options
         self.kube = replace(kube, sources=sources_of_cluster(kube.sources, source))
         repository = find_repository(source, kube.sources.access)
         self._is_folder = repository is None and source != LIVE and is_folder(source)
-        is_whole_repository = repository is not None and not repository[1]
+        self._is_repository = is_whole_repository = repository is not None and not repository[1]
         self.has_choice = (is_whole_repository or self._is_folder) and not (kube.sources.at or kube.revision)
+        self._last_minutes = LastMinutes(caller, self.kube, source, is_folder=self._is_folder)
 
     def as_typed(self) -> ChosenState:
         """The state that the user has named."""
@@ -85,14 +91,16 @@ class StateFinder:
         """The newest stored state, unless the user has named one."""
         if not self.has_choice or self._is_folder:
             return self.as_typed()
-        with self._history(None) as history, self._search(history) as search:
-            return self._use(search.newest())
+        copy = Copy(self._source, self.kube.sources)
+        with self._history(None) as history, self._search(copy, history) as search:
+            return self._use(copy, search.newest())
 
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
-        """The state before the last accident in `scope`, for a command that only reads."""
-        choice = self._choose(present, lambda search: search.choose(scope, present))
-        _warn_of_other_states(choice, self._caller.reporter)
-        return self._use(choice.likely)
+        """The state before the last accident in `scope`, for a command that changes nothing in the cluster."""
+        self._last_minutes.catch_up(present)
+        answer = self._choose(present, lambda search: search.choose(scope, present))
+        _warn_of_other_states(answer.choice, self._caller.reporter)
+        return self._with_accident(answer, answer.choice.likely)
 
     @contextmanager
     def for_restore(self, scope: Scope, present: Present) -> Iterator[ChosenState]:
@@ -103,30 +111,42 @@ class StateFinder:
                 return search.choose_for_copy(scope, present)
             return choose_for_restore(search, scope, present)
 
-        if self.has_choice:
-            with self._secured_history(present):
-                yield self._use(_ask_for_state(self._choose(present, choose), self._caller))
-        elif self._is_only_in_etcd():
-            with self._secured_history(present):
-                if self._why_unsaved or self._caller.dry_run:
-                    self._warn_of_expiry()
-                yield self.as_typed()
-        else:
-            yield self.as_typed()
+        with ExitStack() as kept:
+            if self.has_choice:
+                self._secure_history(present, kept)
+                answer = self._choose(present, choose)
+                yield self._with_accident(answer, _ask_for_state(answer.choice, self._caller))
+                return
+            if self._is_only_in_etcd():
+                self._secure_history(present, kept)
+                if self._last_minutes.why_unsaved or self._caller.dry_run:
+                    self._last_minutes.warn_of_expiry()
+            yield self._with_accident_after(self.as_typed(), present, choose)
 
-    def back_up_result(self, present: Present) -> None:
-        """Store the repaired cluster if the newest backup is an extra one. A recovery would else bring the accident back."""
-        if self._why_unsaved:
-            return
-        self.kube = replace(self.kube, sources=replace(self.kube.sources, live_snapshot=None))
+    def save_result(self, present: Present) -> None:
+        """Store the repaired cluster, where the newest saved state would else lack the restored objects."""
+        self._last_minutes.save_result(present)
+
+    def _with_accident_after(self, typed: ChosenState, present: Present, choose: Choose) -> ChosenState:
+        """Printed commands name the state before an accident. Whoever pastes one gets the whole accident too."""
+        at = self.kube.sources.at
+        if self._copy_options or not names_revision(at) or not self._is_repository:
+            return typed
+        silent = replace(self.kube.sources, at="")
         try:
-            if ends_with_extra_backup(self._source, self.kube.sources):
-                with ExitStack() as kept:
-                    self._back_up_etcd(present, kept)
-        except errors.BackstayError as problem:
-            self._why_unsaved = problem.what
-        if self._why_unsaved:
-            self._caller.reporter.note(f"the result is not backed up yet: {self._why_unsaved}")
+            with (
+                self._history(present) as history,
+                self._search(Copy(self._source, silent), history, SilentReporter()) as search,
+                self._caller.reporter.waiting(_SEARCHING),
+            ):
+                choice = choose(search)
+        except errors.BackstayError as problem:  # the user has named the state, and needs no search
+            tell_detail(f"the accident after this state is unknown: {problem.what}")
+            return typed
+        # A later backup may have taken the state over, which gives it another name.
+        if choice.accident is None or not is_same_revision(choice.likely.at, at):
+            return typed
+        return replace(typed, whole_accident=choice.likely.whole_accident, reach=choice.accident.reach)
 
     def _is_only_in_etcd(self) -> bool:
         """`kube lost` and dry runs print the names of states that only the running etcd has."""
@@ -140,52 +160,16 @@ class StateFinder:
     def _history(self, present: Present | None) -> RecentHistory:
         return RecentHistory(self.kube.sources, self.kube.settings(), self.kube.store_keys, present)
 
-    @contextmanager
-    def _secured_history(self, present: Present) -> Iterator[None]:
-        """Keep a snapshot of the running etcd for this block, and store it as an extra backup.
+    def _secure_history(self, present: Present, kept: ExitStack) -> None:
+        snapshot = self._last_minutes.secure(present, kept)
+        self.kube = replace(self.kube, sources=replace(self.kube.sources, live_snapshot=snapshot))
 
-        That comes first, because a question, or fetching a key, can take longer than etcd keeps its history.
-        """
-        with ExitStack() as kept:
-            if not self._caller.dry_run:
-                try:
-                    if self._back_up_etcd(present, kept):
-                        kept_for = span_text(EXTRA_KEPT)
-                        self._caller.reporter.note(f"etcd's history is saved in {self._source} for {kept_for}")
-                except errors.BackstayError as problem:
-                    self._why_unsaved = problem.what
-            yield
-
-    def _back_up_etcd(self, present: Present, kept: ExitStack) -> bool:
-        """Take a snapshot that lasts as long as `kept`. Returns whether it is stored as an extra backup."""
+    def _search(
+        self, copy: Copy, history: RecentHistory, reporter: Reporter | None = None
+    ) -> AbstractContextManager[StateSearch]:
         kube = self.kube
-        with self._history(present) as history, ExitStack() as shown:
-            if history.live is None:
-                return False
-            progress = self._caller.reporter.watch()
-            shown.callback(progress.finish)
-            taken = self._caller.clock.now()
-            access = kube.sources.access
-            snapshot = kept.enter_context(
-                read_cluster(
-                    history.connection,
-                    access.scratch(),
-                    state=access.state_directory,
-                    clock=self._caller.clock,
-                    progress=progress,
-                )
-            )
-            self.kube = replace(kube, sources=replace(kube.sources, live_snapshot=snapshot.path))
-            self._why_unsaved = back_up_history(
-                snapshot, taken, self._source, kube.sources, history.is_of_running_etcd, progress
-            )
-        return not self._why_unsaved
-
-    def _search(self, history: RecentHistory) -> AbstractContextManager[StateSearch]:
-        kube = self.kube
-        return state_search(
-            kube.sources, self._source, kube.settings(), self._caller.reporter, history, kube.store_keys
-        )
+        reporter = reporter or self._caller.reporter
+        return state_search(copy.sources, copy.source, kube.settings(), reporter, history, kube.store_keys)
 
     @contextmanager
     def _folder_search(self, history: RecentHistory) -> Iterator[FolderSearch]:
@@ -199,45 +183,49 @@ class StateFinder:
         ):
             yield search
 
-    def _choose(self, present: Present, choose: Callable[[StateSearch | FolderSearch], StateChoice]) -> StateChoice:
-        try:
+    def _choose(self, present: Present, choose: Choose) -> CopyAnswer:
+        last_minutes = self._last_minutes
+        reporter = self._caller.reporter
+
+        def search_in(copy: Copy) -> StateChoice:
+            warned = reporter if copy.source == self._source else SilentReporter()  # all copies have the same warnings
             with (
-                self._history(present) as history,
-                self._folder_search(history) if self._is_folder else self._search(history) as search,
-                self._caller.reporter.waiting(_SEARCHING),
+                self._folder_search(history) if self._is_folder else self._search(copy, history, warned) as search,
+                reporter.waiting(_SEARCHING),
             ):
-                choice = choose(search)
+                return choose(search)
+
+        try:
+            with self._history(present) as history:
+                answer = search_copies(copies_of(self._source, self.kube.sources), search_in)
         except errors.BackstayError:
-            if self._why_unsaved:
-                self._warn_of_expiry()
+            if last_minutes.why_unsaved:
+                last_minutes.warn_of_expiry()
             raise
+        for warning in answer.warnings:
+            reporter.warn(warning)
+        choice = answer.choice
         if LIVE in _recent_sources(choice):
-            self._warn_of_expiry()
-            if self._why_unsaved and not self._is_folder and choice.accident is not None:
+            last_minutes.warn_of_expiry()
+            if last_minutes.why_unsaved and not self._is_folder and choice.accident is not None:
                 at = fragment("--at {}", choice.accident.first.revision)
-                self._caller.reporter.note(f"to restore from that file, name it as SOURCE, with {at}")
-        return choice
+                reporter.note(f"to restore from that file, name it as SOURCE, with {at}")
+        return answer
 
-    def _warn_of_expiry(self) -> None:
-        if self._why_unsaved:
-            self._caller.reporter.note(f"etcd's history is not saved: {self._why_unsaved}")
-        if self._is_folder or self._why_unsaved or self._source == LIVE:
-            file = Path(self._source if self._is_folder else ".", f"etcd-{self._caller.clock.now():%Y%m%dT%H%M%SZ}.db")
-            save = suggest(OWN, "backstay snapshot save {}{}", file, self._caller.connection_options)
-        else:
-            cluster = options("--cluster", filter(None, [self.kube.sources.cluster]))
-            save = suggest(OWN, "backstay backup {}{}{}", self._source, cluster, self._caller.connection_options)
-        self._caller.reporter.warn(
-            advice(
-                "run `{}` now: only etcd has the state just before the accident, and forgets it within minutes", save
-            )
-        )
+    def _with_accident(self, answer: CopyAnswer, state: WholeState) -> ChosenState:
+        choice = answer.choice
+        reach = None
+        if state.at == choice.likely.at:
+            reach = Reach() if choice.accident is None else choice.accident.reach
+        since = choice.read_since or state.time or state.backup_time
+        period = f"read from {moment_text(since, self._caller.clock.now())} UTC up to now"
+        return replace(self._use(answer.copy, state), whole_accident=state.whole_accident, reach=reach, period=period)
 
-    def _use(self, state: WholeState) -> ChosenState:
+    def _use(self, copy: Copy, state: WholeState) -> ChosenState:
         reporting = self._caller.reporter
         now = self._caller.clock.now()
-        backup = state.file or self._source
-        source, sources = backup, replace(self.kube.sources, at=state.at)
+        backup = state.file or copy.source
+        source, sources = backup, replace(copy.sources, at=state.at)
         if self._is_folder:
             source, sources = state.recent_source or backup, replace(sources, cluster="")
         if state.at:

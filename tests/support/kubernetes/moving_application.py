@@ -47,9 +47,10 @@ class Application:
         self._state = ["--state-dir", str(directory / "state")]
         self._capsys = capsys
 
-    def install(self, policy: str = "Retain", binding: str = "Immediate") -> None:
+    def install(self, policy: str = "Retain", binding: str = "Immediate", service_type: str = "ClusterIP") -> None:
         """Create it, wait until it runs, and back it up."""
         self.manifests = _manifests(self.namespace, f"{policy}-{binding}".lower())
+        self.manifests[SERVICE]["spec"]["type"] = service_type
         for manifest in self.manifests.values():
             self.cluster.create(manifest)
         self.wait_until_running()

@@ -85,10 +85,11 @@ def test_the_backups_before_a_damaged_entry_are_listed_and_can_be_opened(directo
         assert f"--at {site.datasets['prod'].backups[-1].id} --to restored.db" in follow(console, "/prod/backup")
 
 
-def test_if_the_first_storage_is_gone_the_page_leads_to_the_other(directory: Path) -> None:
+def test_if_the_first_storage_is_gone_the_page_shows_the_other(directory: Path) -> None:
     shutil.rmtree(directory / "near")
     with served(site_in(directory)) as console:
         page = follow(console, "/prod")
+        assert "backstay restore far" in follow(console, "/prod/backup")
     assert "! cannot be read" in page
-    assert "backstay console far" in page
+    assert "far · all times in UTC" in page
     assert "Make one with" not in page

@@ -11,7 +11,7 @@ import pytest
 
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose, run_checks
-from backstay.doctor.facts import BackupFacts, Facts, Peer
+from backstay.doctor.facts import BackupFacts, EarlierHistory, Facts, Peer
 from backstay.etcd.messages.results import Alarm, AlarmType
 from backstay.host import UnitState
 from backstay.host.control_plane import KUBELET
@@ -118,6 +118,17 @@ def test_the_next_command_restores_the_newest_backup_that_is_whole() -> None:
     assert command == "sudo backstay recover"
     named = replace(damaged, named_backups=(Path("/backup"),))
     assert said(named).next_command == "sudo backstay recover --from /backup/etcd-backup-20261120-180000.db.age"
+
+
+def test_the_next_command_restores_the_file_that_proves_a_loss_and_not_a_newer_empty_one() -> None:
+    good, empty = BACKUP, replace(BACKUP, path=Path("/backup/empty.db"), modified=NOW)
+    (directory,) = FACTS.backups  # type: ignore[misc]
+    emptied = facts(
+        backups=(replace(directory, files=(good, empty)),),
+        earlier=EarlierHistory(500, good.path, "the revision has fallen"),
+        named_backups=(Path("/backup"),),
+    )
+    assert f"--from {good.path}" in said(emptied).next_command
 
 
 def test_a_member_that_answers_at_a_second_address_is_the_same_cluster() -> None:

@@ -136,7 +136,8 @@ class SourceArgument(CompletedArgument):
         if not repositories or any(named.entry.name in arguments[:1] for named in repositories):
             return words
         name = ctx.meta[IMPLIED_SOURCE] = name_as_source(_repository(ctx, words, repositories))
-        ctx.meta[ASKED_STATE] = "" if self._with_archive else "latest"
+        with_archive = self._with_archive or (self._before_text and _has_option("--history", words))
+        ctx.meta[ASKED_STATE] = "" if with_archive else "latest"
         return [name, *words]
 
     def _is_left_out(self, arguments: list[str], words: list[Word]) -> bool:
@@ -168,6 +169,10 @@ def source_argument(**kind: bool) -> Callable[[CommandBody], CommandBody]:
 
 def _in_best_copy(*, source: str, sources: Sources) -> str:
     return sources.in_best_copy(source)
+
+
+def _has_option(name: str, words: list[Word]) -> bool:
+    return any(isinstance(word, TypedOption) and name in word.option.opts for word in words)
 
 
 def _names_backup(ctx: click.Context, words: list[Word], arguments: list[str]) -> bool:

@@ -174,11 +174,12 @@ def _restore_command(visit: Visit, after: State, deleted: Sequence[bytes], first
 
 def same_words(visit: Visit, first: Moment, last: Moment) -> Words:
     """The command that prints the same changes."""
-    source = visit.dataset.source
+    source = visit.dataset.source_of(first.at)
     if last.is_running:
         older = first.at or str(first.revision or "")
         return visit.complete(("kube", "diff", source, LIVE, *(("--at-a", older) if older else ())))
     if visit.dataset.is_repository:
-        return visit.complete(("kube", "diff", source, source, "--at-a", first.at, "--at-b", last.at))
+        newer = visit.dataset.source_of(last.at)
+        return visit.complete(("kube", "diff", source, newer, "--at-a", first.at, "--at-b", last.at))
     newest = ("--to", str(last.revision)) if last.revision else ()
     return visit.complete(("kube", "diff", source, "--from", str(max(1, first.revision)), *newest))

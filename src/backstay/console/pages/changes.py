@@ -418,7 +418,17 @@ def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
         old = ("--at", f"{first.at}@{first.revision}")
     new = ("--to-revision", str(last.revision)) if last.revision and not last.at else ()
     return visit.complete(
-        ("kube", "lost", "--from", visit.dataset.source, *old, "--to", _source_at(visit, last), *new, *where)
+        (
+            "kube",
+            "lost",
+            "--from",
+            visit.dataset.source_of(first.at),
+            *old,
+            "--to",
+            _source_at(visit, last),
+            *new,
+            *where,
+        )
     )
 
 
@@ -426,8 +436,8 @@ def _source_at(visit: Visit, moment: Moment) -> str:
     if moment.is_running:
         return LIVE
     if moment.at and moment.revision:
-        return f"{visit.dataset.source}@{moment.revision}"
-    return f"{visit.dataset.source}@{moment.at}" if visit.dataset.is_repository else visit.dataset.source
+        return f"{visit.dataset.source_of(moment.at)}@{moment.revision}"
+    return f"{visit.dataset.source_of(moment.at)}@{moment.at}" if visit.dataset.is_repository else visit.dataset.source
 
 
 def _export(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:

@@ -236,4 +236,5 @@ def _same(visit: Visit, name: str, where: Words, older: Moment, newer: Moment) -
         for moment in (older, newer)
     ]
     moments = ("--at-a", points[0], "--at-b", points[1])
-    return visit.complete(("kube", "diff", source, source, name, *where, *moments, "-o", "patch"))
+    sources = map(visit.dataset.source_of, points)
+    return visit.complete(("kube", "diff", *sources, name, *where, *moments, "-o", "patch"))

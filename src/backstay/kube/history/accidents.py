@@ -22,10 +22,11 @@ from typing import NamedTuple
 from backstay.kube.compare import Change
 from backstay.kube.export.references import CONTAINERS, Reference
 from backstay.kube.helm import HelmRelease, is_pending, is_uninstalling, release_of, revision_of
-from backstay.kube.history.edits import may_be_restore
-from backstay.kube.history.losses import Horizon, Loss
+from backstay.kube.history.edits import last_write, may_be_restore
+from backstay.kube.history.losses import NEAR, NEAR_WRITES, Horizon, Loss
 from backstay.kube.objects import Objects
 from backstay.kube.safe_access import text
+from backstay.kube.values import JsonObject
 from backstay.text.plural import counted
 from backstay.text.values import Revision
 
@@ -35,6 +36,26 @@ class EarlierChanges(NamedTuple):
 
     objects: Mapping[Reference, Change]
     at: str
+
+
+class Reach(NamedTuple):
+    """How far an accident reaches: the objects that it has `edited`, and its end, if a history has that."""
+
+    edited: frozenset[Reference] = frozenset()
+    last_revision: int | None = None
+    last_time: datetime | None = None
+
+    def is_edit_of(self, reference: Reference) -> bool:
+        return reference in self.edited
+
+    def is_followed_by(self, obj: JsonObject) -> bool:
+        """Whether the last write of `obj` is close enough to be a part of the accident, as when a tool prunes and then applies."""
+        if self.last_time is not None and (written := last_write(obj)):
+            return written <= f"{self.last_time + NEAR:%Y-%m-%dT%H:%M:%S}Z"
+        version = text(obj, "metadata", "resourceVersion")
+        return (
+            self.last_revision is not None and version.isdecimal() and int(version) <= self.last_revision + NEAR_WRITES
+        )
 
 
 class Accident:
@@ -86,6 +107,11 @@ class Accident:
         """Whether its edits may be those of an earlier `kube restore --overwrite`."""
         edits = [edit for edit in self._edits.values() if edit.losses.differs(edit.object, edit.after)]
         return bool(edits) and all(may_be_restore(edit.object.json, edit.after) for edit in edits)
+
+    @property
+    def reach(self) -> Reach:
+        edited = frozenset(Reference.to(edit.object.identity) for edit in self._edits.values())
+        return Reach(edited) if self.last.is_in_gap else Reach(edited, self.last.revision, self.last.time)
 
     @property
     def state_before(self) -> Objects:

@@ -34,6 +34,12 @@ def may_be_restore(before: JsonObject | None, after: JsonObject | None) -> bool:
     return new <= old or any(manager.startswith("backstay") for manager, _, _ in _writes(after) - _writes(before))
 
 
+def is_edited_since_creation(obj: JsonObject) -> bool:
+    """Whether somebody other than a controller has written the object after the second in which it was created."""
+    created = text(obj, "metadata", "creationTimestamp")
+    return any(time > created and not _is_controller(manager) for manager, _, time in _writes(obj))
+
+
 def last_write(obj: JsonObject | None) -> str:
     """The time of the last write that a field manager has recorded, as in RFC 3339; empty without one."""
     return max((time for _, _, time in _writes(obj)), default="")

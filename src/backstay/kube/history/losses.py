@@ -36,7 +36,7 @@ from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.sources.selection import Selection
 from backstay.text.values import Revision
 
-_NEAR, _NEAR_WRITES = timedelta(minutes=1), 100
+NEAR, NEAR_WRITES = timedelta(minutes=1), 100
 """The longest pause within one accident: in time, or in writes if the times are unknown."""
 _PARTS = (30_000, 200_000)
 """How many revisions the first readings of a long history go back."""
@@ -90,10 +90,8 @@ class Loss(NamedTuple):
             # An extra backup may end in the middle of an accident. So may the archive, which lags by seconds.
             continues_archive = earlier.time is not None and (self.losses.is_recent or self.losses.is_extra)
             continues = (earlier.losses.is_extra or continues_archive) and not earlier.is_in_gap
-            return (
-                self.losses is earlier.losses or continues
-            ) and 0 <= self.revision - earlier.revision <= _NEAR_WRITES
-        return self.time - earlier.time <= _NEAR
+            return (self.losses is earlier.losses or continues) and 0 <= self.revision - earlier.revision <= NEAR_WRITES
+        return self.time - earlier.time <= NEAR
 
 
 class Horizon(NamedTuple):
@@ -104,7 +102,7 @@ class Horizon(NamedTuple):
 
     def is_near(self, loss: Loss) -> bool:
         """Whether `loss` may follow an unknown loss. Without times, losses of different sources never do."""
-        return loss.time is not None and loss.time - self.time <= _NEAR
+        return loss.time is not None and loss.time - self.time <= NEAR
 
 
 class Losses:

@@ -8,12 +8,16 @@ object's creation.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
 from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.compare.redaction import hidden_field
+from backstay.kube.export import ExportContext
+from backstay.kube.export.drift import drift
+from backstay.kube.export.strip_by_kind import LAST_APPLIED
+from backstay.kube.finalizers import is_terminating
 from backstay.kube.printers.columns import items, text
 from backstay.kube.redaction import is_secret
 from backstay.kube.secret_values import SecretValues
@@ -56,10 +60,45 @@ class ObjectRevision(NamedTuple):
     object: KubernetesObject | None
 
 
+class EarlierVersion(NamedTuple):
+    """A version to which a person may want to go back. `is_deleted` says whether the object is gone since."""
+
+    revision: Revision
+    object: KubernetesObject
+    is_deleted: bool
+
+
 def revisions_of(
     past: Iterable[tuple[Revision, KubernetesObject | None]], *, show_secrets: bool = False
 ) -> Iterator[ObjectRevision]:
     """The revisions of an object, oldest first. Values of Secrets are hidden unless `show_secrets` is set."""
+    proven = ""
+    for entry in _revisions(past, show_secrets=show_secrets):
+        # A restore writes old times again, and a manager that only removes a field keeps its time.
+        yield entry if entry.time >= proven else entry._replace(time="")
+        proven = max(proven, entry.time)
+
+
+def without_last_applied(fields: tuple[FieldChange, ...]) -> tuple[FieldChange, ...]:
+    """`fields` without the annotation in which `kubectl apply` repeats them, unless nothing else has changed."""
+    return tuple(field for field in fields if LAST_APPLIED not in field.path) or fields
+
+
+def version_to_restore(past: Sequence[tuple[Revision, KubernetesObject | None]]) -> EarlierVersion | None:
+    """The last version before the deletion of the object, or else before the last change of its content."""
+    last = past[-1][1] if past else None
+    is_deleted = last is None or is_terminating(last.json)
+    for revision, obj in reversed(past):
+        if obj is None or obj.json is None or is_terminating(obj.json):
+            continue
+        if is_deleted or (last and last.json and drift(obj.identity, obj.json, last.json, ExportContext())):
+            return EarlierVersion(revision, obj, is_deleted)
+    return None
+
+
+def _revisions(
+    past: Iterable[tuple[Revision, KubernetesObject | None]], *, show_secrets: bool
+) -> Iterator[ObjectRevision]:
     before: KubernetesObject | None = None
     for revision, after in past:
         if after is None:

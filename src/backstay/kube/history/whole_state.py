@@ -61,6 +61,12 @@ class WholeState:
     passed_over: tuple[LostObjects, ...] = ()
     """What earlier accidents have deleted, and is still missing."""
 
+    @property
+    def known_time(self) -> datetime | None:
+        """When the cluster had this state; None for a revision that nothing dates."""
+        is_backup = "@" not in self.at and not (self.file and self.at)
+        return self.accident_time or self.time or (self.backup_time if is_backup else None)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StateChoice:
@@ -76,3 +82,7 @@ class StateChoice:
     """States with other versions of the named objects, which are too unlikely for a question."""
     unsearched: str = ""
     """Why the search for other versions has ended early."""
+    is_after_last_backup: bool = False
+    """Whether the accident began after the newest backup of any kind."""
+    read_since: datetime | None = None
+    """If no accident was found: the time of the oldest backup that was searched."""

@@ -1,14 +1,18 @@
 """Estimates when a revision was written if the object has no time itself: a deletion stores only its revision.
 
 Every few seconds, Kubernetes writes the current time into etcd: nodes and the control plane renew their Leases, and Events have a
-time. So a revision was written between the last such record before the revision and the first such record after it.
+time. Any time in an earlier record has passed. But a later record can carry an older time: an Event repeats when its series began,
+and an edit of a Lease keeps its last renewal. So only the creation of a record, or a renewal, proves that a revision
+was written by then.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
+from functools import partial
 from typing import NamedTuple
 
 from backstay.formats.mvcc import Record
@@ -17,7 +21,13 @@ from backstay.kube.printers.columns import text
 from backstay.kube.values import JsonObject
 from backstay.text.values import Revision
 
-_CLOCKS = ("leases.coordination.k8s.io", "events")
+_LEASES = "leases.coordination.k8s.io"
+_CLOCKS = (_LEASES, "events")
+_TIMES = (
+    ("spec", "renewTime"), ("series", "lastObservedTime"), ("lastTimestamp",), ("eventTime",),
+    ("metadata", "creationTimestamp"),
+)  # fmt: skip
+_NEVER = "9999"
 
 
 class Moments(NamedTuple):
@@ -38,19 +48,36 @@ def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revi
     Walks all stored revisions of Leases and Events once, but decodes only a few.
     """
     wanted = sorted(set(revisions))
-    before: dict[Revision, list[Record]] = {revision: [] for revision in wanted}
-    after: dict[Revision, list[Record]] = {revision: [] for revision in wanted}
+    after = dict.fromkeys(wanted, "")
+    before: dict[Revision, list[str]] = {revision: [] for revision in wanted}
     for name in _CLOCKS if wanted else ():
-        resource = objects.layout.resources.find(name)
-        for selection in objects.selections(Choice(resource)) if resource is not None else ():
-            _find_neighbours(objects.source.records(selection), wanted, before, after)
-    return {
-        revision: Moments(
-            max((_time(objects, record) for record in before[revision]), default=""),
-            min((time for record in after[revision] if (time := _time(objects, record))), default=""),
-        )
-        for revision in wanted
-    }
+        for clock in _clocks(objects, name):
+            for revision, moments in _moments_by(objects, clock, wanted):
+                after[revision] = max(after[revision], moments.after)
+                before[revision].append(moments.before)
+    # A clock that is behind another one proves nothing.
+    proven = {revision: [time for time in before[revision] if time and time >= after[revision]] for revision in wanted}
+    return {revision: Moments(after[revision], min(proven[revision], default="")) for revision in wanted}
+
+
+def _moments_by(
+    objects: Objects, clock: Iterator[_Tick], wanted: Sequence[Revision]
+) -> Iterator[tuple[Revision, Moments]]:
+    """For each wanted revision, the time in the last tick up to it, and that of the first later one that proves its time."""
+    waiting = deque(wanted)
+    passed: dict[Revision, str] = {}
+    last: Record | None = None
+    for record, previous in clock:
+        while waiting and record.revision.main > waiting[0]:
+            passed[waiting.popleft()] = _passed_time(objects, last)
+        if passed and (time := _write_time(objects, record, previous)):
+            yield from ((revision, Moments(after, time)) for revision, after in passed.items())
+            passed.clear()
+        if not waiting and not passed:
+            return
+        last = record
+    passed |= dict.fromkeys(waiting, _passed_time(objects, last))
+    yield from ((revision, Moments(after, "")) for revision, after in passed.items())
 
 
 def revision_at(objects: Objects, time: datetime) -> Revision | None:
@@ -60,53 +87,63 @@ def revision_at(objects: Objects, time: datetime) -> Revision | None:
     """
     wanted, limit = f"{time:%Y-%m-%dT%H:%M:%S}Z", objects.revision
     for name in _CLOCKS:
-        resource = objects.layout.resources.find(name)
-        selections = objects.selections(Choice(resource)) if resource is not None else ()
-        found = [
-            record
-            for selection in selections
-            for record in objects.source.records(selection)
-            if not record.revision.tombstone and record.revision.main <= limit
-        ]
-        index = bisect_right(found, wanted, key=lambda record: _time(objects, record))
+        found = [tick for clock in _clocks(objects, name) for tick in clock if tick.record.revision.main <= limit]
+        index = bisect_right(range(len(found)), wanted, key=partial(_next_write_time, objects, found))
         if index:
-            return Revision(found[index].revision.main - 1 if index < len(found) else limit)
+            return Revision(found[index].record.revision.main - 1 if index < len(found) else limit)
         if found:  # all Leases are newer than `time`, but an Event may be older
-            limit = Revision(found[0].revision.main - 1)
+            limit = Revision(found[0].record.revision.main - 1)
     return None
 
 
-def _find_neighbours(
-    records: Iterator[Record],
-    wanted: list[Revision],
-    before: dict[Revision, list[Record]],
-    after: dict[Revision, list[Record]],
-) -> None:
-    """For each wanted revision, add the last record up to this revision to `before`, and the first later record to `after`."""
-    left = iter(wanted)
-    revision = next(left, None)
-    last: Record | None = None
+class _Tick(NamedTuple):
+    """A write of a Lease or an Event, and the version of the same Lease before it, if that is stored."""
+
+    record: Record
+    previous: Record | None
+
+
+def _clocks(objects: Objects, name: str) -> Iterator[Iterator[_Tick]]:
+    resource = objects.layout.resources.find(name)
+    for selection in objects.selections(Choice(resource)) if resource is not None else ():
+        yield _ticks(objects.source.records(selection), remembers=name == _LEASES)
+
+
+def _ticks(records: Iterator[Record], *, remembers: bool) -> Iterator[_Tick]:
+    last: dict[bytes, Record] = {}
     for record in records:
         if record.revision.tombstone:
+            last.pop(record.item.key, None)
             continue
-        while revision is not None and record.revision.main > revision:
-            before[revision] += [last] if last is not None else []
-            after[revision].append(record)
-            revision = next(left, None)
-        if revision is None:
-            return
-        last = record
-    while revision is not None:
-        before[revision] += [last] if last is not None else []
-        revision = next(left, None)
+        yield _Tick(record, last.get(record.item.key))
+        if remembers:
+            last[record.item.key] = record
 
 
-def _time(objects: Objects, record: Record) -> str:
+def _next_write_time(objects: Objects, ticks: Sequence[_Tick], index: int) -> str:
+    """A time by which a tick was written: its own, or that of the next one that proves its time."""
+    times = (_write_time(objects, *ticks[later]) for later in range(index, len(ticks)))
+    return next(filter(None, times), _NEVER)
+
+
+def _write_time(objects: Objects, record: Record, previous: Record | None) -> str:
+    """When `record` was written; empty if its times may be older."""
     json = objects.decode(record.item).json
-    return _seconds(json, ("spec", "renewTime"), ("lastTimestamp",), ("eventTime",), ("metadata", "creationTimestamp"))
+    renewed = text(json, "spec", "renewTime")
+    if record.item.version == 1:
+        return max(_seconds(json, ("metadata", "creationTimestamp")), _seconds(json, ("spec", "renewTime")))
+    if previous is not None and renewed <= text(objects.decode(previous.item).json, "spec", "renewTime"):
+        return ""
+    return _seconds(json, ("spec", "renewTime"))
 
 
-def _seconds(json: JsonObject | None, *paths: tuple[str, ...]) -> str:
-    """The first time in one of `paths`, without fractions of a second."""
-    found = next((said for path in paths if (said := text(json, *path))), "")
+def _passed_time(objects: Objects, record: Record | None) -> str:
+    """The latest time that had passed when `record` was written."""
+    json = None if record is None else objects.decode(record.item).json
+    return max(_seconds(json, path) for path in _TIMES)
+
+
+def _seconds(json: JsonObject | None, path: tuple[str, ...]) -> str:
+    """The time at `path`, without fractions of a second."""
+    found = text(json, *path)
     return f"{found.partition('.')[0]}Z" if "." in found else found

@@ -6,6 +6,7 @@
     additions      which objects only the cluster has; `helm_releases` then takes partial rollbacks out of the plan
     patch_review   whether the API server accepts the patched objects
     update_review  what an overwrite would change, and what no update can change
+    overwrites     which conflicts belong to the accident, and which are later work
     claims         which data each claim will have
     remedies       the way to get each object that is left out; `dependencies` finds what the restored ones will lack
     obstacles      what is in the way; the plan is then made again, as if the allowed ones were gone

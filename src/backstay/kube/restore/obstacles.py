@@ -15,18 +15,19 @@ from backstay.kube.disks import loses_data
 from backstay.kube.excluded import Excluded
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.exclusions import is_record
-from backstay.kube.export.references import CONTAINERS, Reference, storage_of
-from backstay.kube.finalizers import PendingDeletion, foreign_finalizers, is_terminating
+from backstay.kube.export.references import CONTAINERS, Reference, claims_of_replicas, storage_of
+from backstay.kube.finalizers import PendingDeletion, cleanup_finalizers, foreign_finalizers, is_terminating
 from backstay.kube.helm import release_of
+from backstay.kube.quantities import quantity
 from backstay.kube.restore.additions import HOLD_DATA
 from backstay.kube.restore.live_objects import Living, identity_of
-from backstay.kube.restore.service_addresses import Addresses
+from backstay.kube.restore.service_addresses import Addresses, has_addresses
 from backstay.kube.restore.steps import Action, Cause, Obstacle, ObstacleKind, Plan, Step
 from backstay.kube.restore.stuck_deletions import runs_on
 from backstay.kube.restore.update_review import DRY_RUN, deleted_claims
 from backstay.kube.restore.volumes import Volumes, with_policy_retain
-from backstay.kube.safe_access import mapping, text
-from backstay.kube.values import JsonObject
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import Identity, JsonObject
 
 _CLAIM = "PersistentVolumeClaim"
 _ROLLED_OUT = ("deployments.apps", "daemonsets.apps", "statefulsets.apps")
@@ -101,10 +102,29 @@ class ObstacleSearch:
             return None  # it is not bound yet, so the update gives it the old volume
         obstacle = self._obstacle(step, ObstacleKind.NEW_CLAIM, "it does not have its old volume")
         obstacle.displaced_volume = present
+        self._compare_sizes(obstacle, old)
         with suppress(errors.ApiForbidden, TypeUnavailable):  # `access_review` reports missing rights
             pods = self._living.of_kind("Pod", step.identity.namespace)
             obstacle.pods = tuple({"apiVersion": "v1", **pod} for pod in pods if runs_on(pod, step.identity.name))
         return obstacle
+
+    def _compare_sizes(self, claim: Obstacle, old_volume: str) -> None:
+        """Kubernetes skips a reserved volume that is smaller than the claim, and the StatefulSet's next claim may come first."""
+        volume = self._living.referred(Reference("", "PersistentVolume", "", old_volume))
+        capacity = text(volume, "spec", "capacity", "storage")
+        endpoint = self._served.find("apps/v1", "StatefulSet")
+        if endpoint is None or not capacity:
+            return
+        with suppress(errors.ApiForbidden, TypeUnavailable):
+            for statefulset in self._api.collection(endpoint.path(claim.identity.namespace)):
+                identity = identity_of("StatefulSet", endpoint, statefulset)
+                size = requested_size(identity, statefulset, claim.reference)
+                if (quantity(size) or 0) > (quantity(capacity) or 0) and not is_terminating(statefulset):
+                    claim.outgrown_by = Reference.to(identity)
+                    claim.size_problem = (
+                        f"delete statefulsets.apps/{identity.name} with --cascade=orphan: its template asks for {size}, and "
+                        f"the old volume has {capacity}, so its next claim would get another empty volume"
+                    )
 
     def _of_fixed_field(self, step: Step, plan: Plan) -> Obstacle | None:
         why = _why_fixed(step)
@@ -121,6 +141,8 @@ class ObstacleSearch:
         """An object that is overwritten only after a person's decision is not deleted without one either."""
         if step.stops_replicas:
             yield "check that its newer replicas may be stopped"
+        if step.identity.group_resource == "services" and has_addresses(step.living or {}):
+            yield "check that its clients can do without its present addresses"
         if self._is_other_cluster:
             yield "check that this cluster does not need its own version"
         if plan.helm_advice and release_of(step.living):
@@ -149,7 +171,7 @@ class ObstacleSearch:
         living = step.living or {}
         path = self._endpoint(step).path(identity.namespace, identity.name)
         obstacle = Obstacle(kind=kind, identity=identity, living=living, path=path, why=why)
-        if not is_terminating(living) and (finalizers := foreign_finalizers(living)):
+        if not is_terminating(living) and (finalizers := cleanup_finalizers(living)):
             obstacle.caution = (
                 f"stop the controller of {', '.join(finalizers)}, which may delete what the object stands for"
             )
@@ -189,6 +211,30 @@ class ObstacleSearch:
                 for kind, endpoint in self._served.stored_types(group):
                     if endpoint.namespaced and not is_record(group, endpoint.resource):
                         yield kind, endpoint
+
+
+def hold_outgrown_claims(obstacles: Sequence[Obstacle]) -> None:
+    """A claim that its StatefulSet has outgrown is replaced only together with that StatefulSet, whoever allows it."""
+    others = {obstacle.reference: obstacle for obstacle in obstacles}
+    for claim in obstacles:
+        if claim.outgrown_by is None:
+            continue
+        statefulset = others.get(claim.outgrown_by)
+        if statefulset is not None and statefulset.is_allowed:
+            continue
+        claim.is_allowed = False
+        if statefulset is None or not statefulset.is_offered:
+            claim.caution = ", and ".join(filter(None, (claim.caution, claim.size_problem)))
+
+
+def requested_size(identity: Identity, statefulset: JsonObject, claim: Reference) -> str:
+    """The size with which a StatefulSet would create `claim` now; empty if it would not."""
+    if claim not in claims_of_replicas(identity, statefulset):
+        return ""
+    prefix = claim.name.rpartition("-")[0].removesuffix(f"-{identity.name}")
+    templates = mappings(statefulset, "spec", "volumeClaimTemplates")
+    template = next(template for template in templates if text(template, "metadata", "name") == prefix)
+    return text(template, "spec", "resources", "requests", "storage")
 
 
 def after_removal(obstacle: Obstacle) -> JsonObject | None:

@@ -60,7 +60,7 @@ from backstay.kube.restore.recreated_objects import is_extended_definition, regi
 from backstay.kube.restore.remedies import Remedies
 from backstay.kube.restore.request_bodies import body, restored_status
 from backstay.kube.restore.selection import Wanted, choose, dependents
-from backstay.kube.restore.service_addresses import Addresses, without
+from backstay.kube.restore.service_addresses import Addresses, changed_addresses, with_assigned_addresses, without
 from backstay.kube.restore.step_patches import StepPatches
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
 from backstay.kube.restore.storage_steps import StorageSteps
@@ -172,12 +172,28 @@ class Planner:
     def _verdict(self, step: Step, living: JsonObject | None) -> Verdict:
         if self._patches.spare(step, living) and step.body:
             self._make_body(step)
+        self._keep_assigned_addresses(step, living)
         verdict = judge(step.identity, step.stored, living, self.context, is_patched=step.is_patched)
         is_replaced = verdict.action is Action.CONFLICT and is_recreation(step.stored, living or {})
         if is_replaced and is_extended_definition(step.identity, verdict.fields) and not self._may_overwrite(step):
             step.adaptation = "it was installed again with more fields, and keeps them"
             return Verdict(Action.KEEP)
         return verdict
+
+    def _keep_assigned_addresses(self, step: Step, living: JsonObject | None) -> None:
+        """Only --replace with its name takes a working Service back to its old addresses."""
+        if step.identity.group_resource != "services" or not living or is_terminating(living):
+            return
+        is_exempt = self.is_other_cluster or step.reference in self._wanted.replaceable
+        is_patched = step.unpatched is not None and bool(changed_addresses(step.identity, step.unpatched, step.stored))
+        if is_exempt or is_patched or not is_recreation(step.stored, living):
+            return
+        if (adapted := with_assigned_addresses(step.stored, living)) != step.stored:
+            step.with_old_addresses = step.with_old_addresses or step.stored
+            step.stored = adapted
+            step.adaptation = "it was created again, and keeps its new address"
+            if step.body:
+                self._make_body(step)
 
     def _may_overwrite(self, step: Step) -> bool:
         return (obj := self.stored(step.reference)) is not None and obj.key in self._overwrite

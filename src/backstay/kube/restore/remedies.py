@@ -7,9 +7,8 @@ from collections.abc import Sequence
 from backstay.errors.suggest import Command, advice, arguments, fragment, options
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
-from backstay.kube.restore.conflicts import is_recreation
 from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.restore.steps import Plan, Step
 from backstay.kube.values import Identity
 
 
@@ -94,13 +93,3 @@ def full_name_of(identity: Identity) -> str:
 def by_replacing(plan: Plan) -> str:
     """The advice to run `plan.next_command`; empty if there is none."""
     return advice("save and replace what is in the way with `{}`", plan.next_command) if plan.next_command else ""
-
-
-def is_mere_replacement(step: Step) -> bool:
-    """Whether an update gets rid of an object that was created in the place of the lost one.
-
-    Only a person decides about fewer replicas, and about an older definition, which would take fields from existing objects.
-    """
-    is_updatable = step.action is Action.CONFLICT and not step.fixed_fields
-    needs_decision = step.identity.kind == "CustomResourceDefinition" or step.stops_replicas
-    return is_updatable and not needs_decision and is_recreation(step.stored, step.living or {})

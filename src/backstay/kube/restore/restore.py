@@ -12,9 +12,11 @@ from backstay.durable import LocalDisk
 from backstay.errors.suggest import Command, arguments, fragment
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.export.creators import Creator
+from backstay.kube.export.drift import drift
 from backstay.kube.export.facts import namespaces_being_deleted
 from backstay.kube.export.references import FIRST_NAMESPACE, Reference
-from backstay.kube.history.accidents import EarlierChanges
+from backstay.kube.finalizers import is_gone
+from backstay.kube.history.accidents import EarlierChanges, Reach
 from backstay.kube.history.whole_state import LostObjects
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
@@ -22,18 +24,19 @@ from backstay.kube.restore.access_review import require_rights
 from backstay.kube.restore.additions import Additions, prune, why_incomplete
 from backstay.kube.restore.blocked_steps import drop_unused_revisions, fail_dependents
 from backstay.kube.restore.claims import Claims
-from backstay.kube.restore.conflicts import STILL_THERE
+from backstay.kube.restore.conflicts import STILL_THERE, is_recreation
 from backstay.kube.restore.dependencies import Lacks
 from backstay.kube.restore.executor import carry_out
 from backstay.kube.restore.helm_releases import keep_releases_whole
 from backstay.kube.restore.live_objects import Forecast, Living
 from backstay.kube.restore.object_writer import Writer
-from backstay.kube.restore.obstacles import ObstacleSearch, after_removal
+from backstay.kube.restore.obstacles import ObstacleSearch, after_removal, hold_outgrown_claims
 from backstay.kube.restore.other_losses import absent_objects, is_missed, naming, without_leftovers
+from backstay.kube.restore.overwrites import mark_later_work, offered_overwrites
 from backstay.kube.restore.patch_review import PatchReview
 from backstay.kube.restore.pending_deletions import end_deletions, retain_volumes
 from backstay.kube.restore.planner import Planner
-from backstay.kube.restore.remedies import Remedies, is_mere_replacement
+from backstay.kube.restore.remedies import Remedies
 from backstay.kube.restore.result_check import ResultCheck
 from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.steps import Action, Cause, Obstacle, OtherLosses, Plan, Step
@@ -42,6 +45,7 @@ from backstay.kube.restore.undo_file import save_replaced
 from backstay.kube.restore.update_review import UpdateReview
 from backstay.kube.restore.verification import PATIENCE_SECONDS, Verification
 from backstay.kube.safe_access import text
+from backstay.kube.values import KubernetesObject
 
 
 class Restore:
@@ -65,6 +69,7 @@ class Restore:
         is_other_cluster: bool = False,
         prunes: bool = False,
         earlier: EarlierChanges | None = None,
+        reach: Reach | None = None,
         command: Command,
         selection: Command,
         helm_options: Command,
@@ -76,6 +81,7 @@ class Restore:
         self._remedies = Remedies(command, selection, wanted)
         self._finalizer_seconds = finalizer_seconds
         self._earlier = earlier
+        self._reach = reach
         self._helm_options = helm_options
         self._objects = objects
         self._overwrite = set(overwrite)
@@ -110,8 +116,8 @@ class Restore:
                 wait_until_gone(self._api, self._served, name, self._wait_seconds)
         self._living.forget()
 
-    def plan(self, *, asks: bool = False) -> Plan:
-        """The plan, for the cluster as it will be once the way is clear. If a person is asked, it replaces what it can.
+    def plan(self, *, takes_all: bool = False) -> Plan:
+        """The plan, for the cluster as it will be once the way is clear. With `takes_all`, it has what its next command would.
 
         Raises `OTHER_CLUSTER`, `PATCH_INVALID`, and `API_FORBIDDEN` if the user may not read the objects.
         """
@@ -127,9 +133,9 @@ class Restore:
         for obstacle in plan.obstacles:
             names = {obstacle.reference, Reference.to(obstacle.container or obstacle.identity)}
             obstacle.is_allowed = bool(names & self._wanted.replaceable)
-        if asks:
-            self._allow_offered(plan)
-        if plan.removed:
+        hold_outgrown_claims(plan.obstacles)
+        has_more = takes_all and self._allow_offered(plan)
+        if plan.removed or has_more:
             plan = self._plan_after_removal(plan.removed, forecast, search)
         needed = {
             step.identity.namespace or step.identity.name for step in plan.steps if step.action is not Action.LEAVE
@@ -140,14 +146,13 @@ class Restore:
         plan.next_command = self._next_command(plan)
         return plan
 
-    def _allow_offered(self, plan: Plan) -> None:
-        """A question about obstacles covers all of the printed command. Otherwise old data would start with a new password."""
-        offered = [obstacle for obstacle in plan.obstacles if obstacle.is_offered]
-        for obstacle in offered:
-            obstacle.is_allowed = True
-        if offered:
-            stored = (self._planner.stored(step.reference) for step in self._offered_overwrites(plan))
-            self._overwrite.update(obj.key for obj in stored if obj is not None)
+    def _allow_offered(self, plan: Plan) -> bool:
+        """Allow all of the printed command, or old data would start with a new password. Returns whether it overwrites more."""
+        stored = [self._planner.stored(step.reference) for step in self.offered_overwrites(plan)]
+        self._overwrite.update(obj.key for obj in stored if obj is not None)
+        for obstacle in plan.obstacles:
+            obstacle.is_allowed |= obstacle.is_offered
+        return bool(stored)
 
     def _ending_namespaces(self) -> list[str]:
         wanted = self._wanted.namespace
@@ -170,18 +175,22 @@ class Restore:
         # An object that could not be created again stays.
         plan.obstacles = [obstacle for obstacle in allowed if obstacle.reference in created or obstacle.container]
         known = {obstacle.reference for obstacle in allowed}
-        plan.obstacles += [obstacle for obstacle in search.find(plan) if obstacle.reference not in known]
+        staying = [obstacle for obstacle in search.find(plan) if obstacle.reference not in known]
+        plan.obstacles += staying
+        for claim in staying:
+            if claim.outgrown_by in known:
+                claim.outgrown_by = None
+        hold_outgrown_claims(staying)
         return plan
 
     def _next_command(self, plan: Plan) -> str:
-        return self._remedies.replacing(plan, self._offered_overwrites(plan))
+        return self._remedies.replacing(plan, self.offered_overwrites(plan))
 
-    def _offered_overwrites(self, plan: Plan) -> list[Step]:
+    def offered_overwrites(self, plan: Plan) -> list[Step]:
         """Another cluster has its own objects, a Helm release goes back as a whole, and an overwrite would apply patches."""
         if self._is_other_cluster or plan.helm_advice or self._wanted.patches or self._wanted.copied_from:
             return []
-        in_the_way = {obstacle.reference for obstacle in plan.obstacles}
-        return [step for step in plan.steps if step.reference not in in_the_way and is_mere_replacement(step)]
+        return offered_overwrites(plan, knows_accident=self._reach is not None)
 
     def _plan_for(self, forecast: Forecast) -> Plan:
         self._planner = self._new_planner()
@@ -209,6 +218,7 @@ class Restore:
         self._review.run(plan)
         keep_releases_whole(plan, self._objects, self._living, self._helm_options)
         drop_unused_revisions(plan)
+        mark_later_work(plan, self._reach)
         additions.add_dependents(plan)
         Claims(plan, self._planner.volumes, is_copy=bool(self._wanted.copied_from)).settle()
         self._remedies.account_for(plan)
@@ -280,6 +290,28 @@ class Restore:
             if not plan.next_command and done and fresh.replaced:
                 plan.next_command = self._remedies.same_command  # a controller has created yet another one
 
+    @property
+    def same_command(self) -> Command:
+        """The command that repeats this restore from the same state."""
+        return self._remedies.same_command
+
+    def outside_objects(self, plan: Plan, accident: LostObjects) -> list[KubernetesObject]:
+        """The objects of `accident` that `plan` lacks, and that only a restore brings back. Raises the errors of the server."""
+        planned = {step.reference for step in plan.steps}
+        context = self._planner.context
+        self._living.forget()
+
+        def is_lost(obj: KubernetesObject) -> bool:
+            living = self._living.referred(Reference.to(obj.identity))
+            if is_gone(living):
+                return True
+            is_replaced = is_recreation(obj.json or {}, living or {})
+            return is_replaced and bool(drift(obj.identity, obj.json or {}, living or {}, context))
+
+        others = (obj for obj in accident.objects if Reference.to(obj.identity) not in planned)
+        wanted = (obj for obj in others if not self._wanted.excluded.has(obj.identity) and is_missed(obj, context))
+        return without_leftovers(list(filter(is_lost, wanted)), namespaces_being_deleted(self._objects))
+
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
         """Set `plan.other_losses` to what is still missing of the `accident`, or else of the whole source.
 
@@ -303,11 +335,12 @@ class Restore:
             command = fragment("{} {}", command, arguments(naming(missing)))
             plan.other_losses = OtherLosses(objects=missing, command=command, is_same_accident=accident is not None)
 
-    def result_check(self) -> ResultCheck:
+    def result_check(self, plan: Plan) -> ResultCheck:
         """What decides the exit status, after `run`."""
         return ResultCheck(
             api=self._api,
             remedies=self._remedies,
+            offered=frozenset(self.offered_overwrites(plan)),
             earlier=self._earlier,
             prunes=self._prunes,
             has_patches=bool(self._wanted.patches),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from backstay import errors
@@ -11,7 +11,7 @@ from backstay.kube.api_server import ApiServer
 from backstay.kube.export import Left
 from backstay.kube.history.accidents import EarlierChanges
 from backstay.kube.restore.backends import backend_remedy, failed_backend
-from backstay.kube.restore.remedies import Remedies, by_replacing, is_mere_replacement, name_of
+from backstay.kube.restore.remedies import Remedies, by_replacing, name_of
 from backstay.kube.restore.steps import Action, Addition, Cause, Plan, Step
 from backstay.kube.safe_access import text
 from backstay.text.plural import counted
@@ -25,13 +25,18 @@ class ResultCheck:
 
     api: ApiServer
     remedies: Remedies
+    offered: frozenset[Step]
+    """The conflicts that the next command of the plan overwrites."""
     earlier: EarlierChanges | None
     prunes: bool
     has_patches: bool
     may_work_later: bool
 
     def require_success(self, plan: Plan) -> None:
-        """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source."""
+        """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source.
+
+        What a person has chosen to leave is no error, and neither is later work.
+        """
         failed = sorted((step for step in plan.steps if step.problem), key=lambda step: step.cause is Cause.OTHER_STEP)
         if failed:
             may_work_later = self.may_work_later or any(step.cause in (Cause.OUTAGE, Cause.DELETION) for step in failed)
@@ -43,7 +48,7 @@ class ResultCheck:
                 why=_reasons(failed),
                 next_step=_lines(next(filter(None, remedies), ""), by_replacing(plan)),
             )
-        _require_no_conflicts(plan, self.remedies, has_patches=self.has_patches)
+        _require_no_conflicts(plan, self.remedies, self.offered, has_patches=self.has_patches)
         if altered := [step for step in plan.steps if step.lasting_differences]:
             raise errors.RESTORE_CONFLICT.error(
                 f"{counted(len(altered), 'restored object differs', 'restored objects differ')} from the backup",
@@ -54,18 +59,25 @@ class ResultCheck:
             )
         self._require_nothing_added(plan)
 
-    def require_no_doubt(self, plan: Plan) -> None:
-        """Raise `RESTORE_CONFLICT` if the state may lie in the middle of an accident. Its advice names another state."""
+    def remarks(self, plan: Plan) -> Iterator[errors.BackstayError]:
+        """The differences that are probably intended. A person reads them as remarks, and a program as `RESTORE_CONFLICT`."""
+        if later := [step for step in plan.of(Action.CONFLICT) if step.is_later_work]:
+            yield errors.RestoreConflict(
+                f"{counted(len(later), 'object was', 'objects were')} changed after the accident, and left alone",
+                why=_names(later),
+                next_step="if that was intended, nothing is left to do",
+            )
         if self.earlier is not None and (doubted := [step for step in plan.steps if step.is_in_doubt]):
-            raise errors.RestoreConflict(
+            yield errors.RestoreConflict(
                 f"{counted(len(doubted), 'object was', 'objects were')} changed or added just before the restored state",
-                why=", ".join(map(_name, doubted[:_MOST_NAMED])),
+                why=_names(doubted),
                 next_step="if that was intended, nothing is left to do. If it was a part of the accident, repeat the command "
                 f"with {fragment('--at {}', self.earlier.at)} to see the differences",
             )
 
     def _require_nothing_added(self, plan: Plan) -> None:
-        if left := [addition for addition in plan.added if not addition.is_gone]:
+        left = [addition for addition in plan.added if not addition.is_gone]
+        if left and (not plan.is_chosen or self.prunes or plan.helm_advice):
             way = "the report says why each one stays" if self.prunes else "keep them, or delete them with --prune"
             raise errors.RestoreConflict(
                 f"{counted(len(left), 'object was', 'objects were')} added since the backup",
@@ -104,14 +116,15 @@ class ResultCheck:
         return ""
 
 
-def _require_no_conflicts(plan: Plan, remedies: Remedies, *, has_patches: bool) -> None:
-    conflicts = [step for step in plan.steps if step.action is Action.CONFLICT or (step.fixed_fields and step.fields)]
+def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Step], *, has_patches: bool) -> None:
+    differing = (step for step in plan.steps if step.action is Action.CONFLICT or (step.fixed_fields and step.fields))
+    conflicts = [step for step in differing if not step.is_later_work and not step.is_declined]
     if not conflicts:
         return
     staying = {obstacle.reference: obstacle for obstacle in plan.obstacles if not obstacle.is_gone}
     others = [step for step in conflicts if step.reference not in staying]
-    if staying and plan.next_command:  # half of its permissions would only lead to another error
-        others = [step for step in others if not is_mere_replacement(step)]
+    if plan.next_command and (staying or plan.outside):  # half of its permissions would restore half an accident
+        others = [step for step in others if step not in offered]
     ways = []
     if replaceable := [step for step in others if not step.fixed_fields]:
         first = _name(replaceable[0])
@@ -130,11 +143,9 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, *, has_patches: bool) 
         option = fragment("--replace {}", remedies.argument(obstacle.identity))
         ways.append(f"first {obstacle.caution}; then add {option}")
     source = "patched backup" if all(step.is_patched for step in conflicts) else "backup"
-    names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
-    more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
     raise errors.RESTORE_CONFLICT.error(
         f"existing objects differ from the {source}, and were not replaced ({len(conflicts)} in all)",
-        why=f"{names}{more}",
+        why=_names(conflicts),
         next_step=_lines(*ways, by_replacing(plan)),
     )
 
@@ -146,6 +157,11 @@ def _reasons(steps: Sequence[Step]) -> str:
 
 def _name(step: Step | Addition) -> str:
     return name_of(step.identity)
+
+
+def _names(steps: Sequence[Step]) -> str:
+    more = f" and {len(steps) - _MOST_NAMED} more" if len(steps) > _MOST_NAMED else ""
+    return ", ".join(map(_name, steps[:_MOST_NAMED])) + more
 
 
 def _lines(*sentences: str) -> str:

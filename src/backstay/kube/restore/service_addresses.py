@@ -78,6 +78,33 @@ def _by_field(obj: JsonObject) -> dict[str, set[str]]:
     return found
 
 
+def with_assigned_addresses(stored: JsonObject, living: JsonObject) -> JsonObject:
+    """The Service `stored` with the addresses of `living`, where nobody has asked for the old ones. Clients use the new ones."""
+    requested = requested_addresses(stored)
+    spec, present = dict(mapping(stored, "spec")), mapping(living, "spec")
+    are_assigned = not {spec.get("clusterIP"), present.get("clusterIP")} & {None, "", "None"}
+    if are_assigned and requested.isdisjoint(("clusterIP", "clusterIPs")):
+        spec |= {name: present[name] for name in ("clusterIP", "clusterIPs") if name in spec and name in present}
+    if "healthCheckNodePort" not in requested and "healthCheckNodePort" in spec.keys() & present.keys():
+        spec["healthCheckNodePort"] = present["healthCheckNodePort"]
+    assigned = {_port(port): port["nodePort"] for port in mappings(present, "ports") if port.get("nodePort")}
+    if assigned and "nodePort" not in requested and "ports" in spec:
+        spec["ports"] = [
+            {**port, "nodePort": assigned[_port(port)]} if "nodePort" in port and _port(port) in assigned else port
+            for port in mappings(spec, "ports")
+        ]
+    return {**stored, "spec": spec}
+
+
+def has_addresses(service: JsonObject) -> bool:
+    """Whether clients may use an address that a new Service of this name would not get."""
+    return bool(_by_field(service))
+
+
+def _port(port: JsonObject) -> tuple[object, object]:
+    return port.get("port"), port.get("protocol", "TCP")
+
+
 def without(service: JsonObject, fields: Iterable[str]) -> JsonObject:
     """The Service without some of its addresses, so that the server assigns new ones."""
     gone = set(fields)

@@ -108,6 +108,9 @@ class Obstacle:
     """Whether it is a workload whose Pods have another template in the source."""
     caution: str = ""
     """What a person must check first. Such an object is replaced only if the user types its name."""
+    outgrown_by: Reference | None = None
+    """The StatefulSet that would create a claim which is too large for the old volume, as soon as this one is gone."""
+    size_problem: str = ""
     is_allowed: bool = False
     is_gone: bool = False
 
@@ -180,6 +183,12 @@ class Step:
     """What delays the deletion of the cluster's object of this name, and what happens when the deletion goes on."""
     is_in_doubt: bool = False
     """Whether somebody changed or added the object just before the state of the source, perhaps in the same accident."""
+    is_later_work: bool = False
+    """Whether it is a conflict that the accident does not explain, such as an upgrade since."""
+    is_declined: bool = False
+    """Whether a person has seen this conflict, and has chosen to leave it."""
+    with_old_addresses: JsonObject | None = None
+    """The Service in the source, if `stored` has taken over the addresses that Kubernetes has assigned since."""
     is_named: bool = False
     """Whether the user has named this very object, as an argument or with --overwrite."""
     is_dependency: bool = False
@@ -235,7 +244,7 @@ class Step:
             or text(self.living, "metadata", "uid") == text(self.stored, "metadata", "uid")
         ):
             return []
-        return changed_addresses(self.identity, self.stored, self.living)
+        return changed_addresses(self.identity, self.with_old_addresses or self.stored, self.living)
 
     @property
     def has_old_data(self) -> bool:
@@ -338,6 +347,12 @@ class Plan:
     """The namespaces whose deletion must end before they can be restored."""
     next_command: str = ""
     """Repeats the restore, and replaces what is in its way."""
+    outside: list[Step] = field(default_factory=list)
+    """The objects of the same accident that the user has not selected. They are steps of the whole plan."""
+    whole_command: str = ""
+    """Restores the selection together with the objects `outside` of it."""
+    is_chosen: bool = False
+    """Whether a person at a terminal has seen this plan, and has chosen it."""
     lacks: list[Lack] = field(default_factory=list)
     other_losses: OtherLosses | None = None
     why_unsearched: str = ""

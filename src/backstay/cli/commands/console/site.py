@@ -65,7 +65,7 @@ def write_status(
 
 
 def _configured(access: Access, cluster: str, options: Options) -> Sequence[Dataset]:
-    """The clusters of backstay.toml, or of all configurations in a directory, each with its first repository."""
+    """The clusters of backstay.toml, or of all configurations in a directory. Each begins with its first repository."""
     from backstay.config.model import Form
     from backstay.config.parser import load
 
@@ -81,7 +81,9 @@ def _configured(access: Access, cluster: str, options: Options) -> Sequence[Data
             repository = next((entry.name for entry in configured.repositories if entry.form is Form.REPOSITORY), None)
             if repository is not None and cluster in ("", configured.name):
                 name = configured.name if configured.name not in found else f"{configured.name} ({file.stem})"
-                found[name] = Dataset(name, repository, own, configured.name, str(file), is_repository=True)
+                found[name] = Dataset(
+                    name, repository, own, configured.name, str(file), is_repository=True, has_all_copies=True
+                )
     if not found:
         raise errors.USAGE.error(
             f"`{files[0]}` names no repository for {f'the cluster `{cluster}`' if cluster else 'any cluster'}",

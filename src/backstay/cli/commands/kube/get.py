@@ -93,6 +93,10 @@ def command(
         if not reading.missing and not reading.count and (output.form.is_table or output.form.name == "name"):
             resources = [resource for resource, _ in groups if resource is not None]
             say_none_found(question, resources, objects, call.reporting, is_chosen=choice.has_selector)
+            from backstay.resolve.point_in_time import period_of_opened
+
+            if period := period_of_opened(objects, call.now()):
+                call.reporting.note(period)
     if reading.as_stored:
         count, why = reading.as_stored, reading.why_as_stored
         call.reporting.warn(

@@ -15,9 +15,10 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Format
 from backstay.cli.output.terminal import painted, wants_colours
+from backstay.errors.suggest import advice, fragment, options
 from backstay.kube.resource_arguments import ask
 from backstay.resolve.kube_settings import KubeSettings
-from backstay.resolve.sources import find_repository
+from backstay.resolve.sources import find_repository, has_several_backups
 
 if TYPE_CHECKING:
     from backstay.kube.history.revisions import ObjectRevision
@@ -59,7 +60,8 @@ def history(
 ) -> None:
     """Show every revision of one object that SOURCE still stores, oldest first; for a repository, those of all kept days.
 
-    It reads all backups, the archive and the running etcd, and a last line names that period. With --at, it reads only that backup,
+    It reads all backups, the archive and the running etcd, and the last lines name that period, and the command that goes back.
+    With --at, it reads only that backup,
     and those on which it builds.
 
     The authors come from `metadata.managedFields`. etcd does not store when an object was deleted, so backstay estimates that
@@ -89,9 +91,11 @@ def history(
         for entry in found:
             secrets.count(entry.object if entry.fields else None)
         if call.output is Format.TABLE:  # `show` would escape the colours
-            click.echo(_text(found, deleted, most=None if all_fields else _SHOWN_FIELDS), color=wants_colours())
+            click.echo(_text(found, deleted, all_fields=all_fields), color=wants_colours())
         else:
             call.show([_plain(entry, deleted.get(entry.revision)) for entry in found], lambda: "")
+    if way_back := _way_back(call, read):
+        call.reporting.note(way_back)
     if read.period:
         call.reporting.note(read.period)
 
@@ -101,6 +105,23 @@ class _Read(NamedTuple):
     deleted: Mapping[Revision, Moments]
     where: str
     period: str = ""
+    states: Mapping[Revision, tuple[str, str]] = {}
+    """The SOURCE and the --at that have each version."""
+
+
+def _way_back(call: Call, read: _Read) -> str:
+    """The command that restores a deleted object, or the version before the last change of its content."""
+    from backstay.cli.commands.kube.caller import caller_of
+    from backstay.kube.history.revisions import version_to_restore
+    from backstay.kube.restore.remedies import name_of
+
+    if (found := version_to_restore(read.versions)) is None or found.revision not in read.states:
+        return ""
+    name, namespace = name_of(found.object.identity), found.object.identity.namespace
+    restore = caller_of(call).restore_command(*read.states[found.revision], needs_etcd=True)
+    overwrite = options("--overwrite", [] if found.is_deleted else [name])
+    command = fragment("{} {}{}{}", restore, name, options("-n", [namespace] if namespace else []), overwrite)
+    return advice("to go back to revision {}, run `{}`", found.revision, command)
 
 
 def _read_one_state(call: Call, kube: KubeSettings, source: str, find_keys: FindKeys) -> _Read:
@@ -109,7 +130,11 @@ def _read_one_state(call: Call, kube: KubeSettings, source: str, find_keys: Find
     with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
         past = next(filter(None, (list(objects.versions(key)) for key in find_keys(objects))), [])
         deleted = moments_around(objects, (one.revision for one in past if one.object is None))
-        return _Read([(one.revision, one.object) for one in past], deleted, f"revision {objects.revision}")
+        first = objects.source.compact_revision
+        is_plain = not has_several_backups(source, kube.sources.access)
+        states = {one.revision: (source, str(max(one.revision, first))) for one in past if is_plain}
+        versions = [(one.revision, one.object) for one in past]
+        return _Read(versions, deleted, f"revision {objects.revision}", states=states)
 
 
 def _read_repository(call: Call, kube: KubeSettings, source: str, find_keys: FindKeys) -> _Read:
@@ -119,7 +144,8 @@ def _read_repository(call: Call, kube: KubeSettings, source: str, find_keys: Fin
         kube.sources, source, kube.settings(), find_keys, call.reporting, kube.store_keys
     )
     deleted = {one.revision: one.deleted for one in past if one.object is None}
-    return _Read([(one.revision, one.object) for one in past], deleted, source, period.describe(call.now()))
+    states = {one.revision: (one.copy or source, one.state) for one in past}
+    return _Read([(one.revision, one.object) for one in past], deleted, source, period.describe(call.now()), states)
 
 
 def _keys(words: tuple[str, ...], namespace: str | None, objects: Objects) -> list[bytes]:
@@ -137,11 +163,13 @@ def _keys(words: tuple[str, ...], namespace: str | None, objects: Objects) -> li
     return [layout.key(request.resource, request.name, question.namespace or "", prefix=one) for one in layout.prefixes]
 
 
-def _text(found: list[ObjectRevision], deleted: Mapping[Revision, Moments], *, most: int | None) -> str:
+def _text(found: list[ObjectRevision], deleted: Mapping[Revision, Moments], *, all_fields: bool) -> str:
     from backstay.cli.output.object_changes import value_text
     from backstay.cli.output.tables import printable
+    from backstay.kube.history.revisions import without_last_applied
 
     colours = wants_colours()
+    most = None if all_fields else _SHOWN_FIELDS
     lines = []
     for entry in found:
         who = ", ".join(str(author) for author in entry.authors)
@@ -153,12 +181,13 @@ def _text(found: list[ObjectRevision], deleted: Mapping[Revision, Moments], *, m
         ]
         sentence = printable("  ".join(fact for fact in facts if fact))
         lines.append(painted(sentence, _COLOURS.get(entry.event.value, ""), colours))
-        for field in entry.fields[:most]:
+        fields = entry.fields if all_fields else without_last_applied(entry.fields)
+        for field in fields[:most]:
             before, after = value_text(field.before), value_text(field.after)
             changed = f"{painted(before, 'red', colours)} -> {painted(after, 'green', colours)}"
             lines.append(f"    {printable(field.path)}: {changed}")
-        if most is not None and len(entry.fields) > most:
-            lines.append(f"    ... and {len(entry.fields) - most} more; --all-fields shows all")
+        if most is not None and len(fields) > most:
+            lines.append(f"    ... and {len(fields) - most} more; --all-fields shows all")
     return "\n".join(lines)
 
 

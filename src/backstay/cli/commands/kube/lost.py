@@ -93,6 +93,7 @@ def lost(
     from backstay.kube.export.deletion_times import deletions
     from backstay.kube.export.lost import lost
     from backstay.kube.history.losses import Scope, present_in
+    from backstay.resolve.point_in_time import period_of_opened
     from backstay.undelete.state_finder import StateFinder
 
     if first is None:
@@ -129,6 +130,7 @@ def lost(
         kube.both(first, last, call.reporting, at_second=at_second) as (before, after),
     ):
         doubt = why_other_cluster(before, after) if last == _LIVE else ""
+        period = state.period or period_of_opened(before, call.now())
         restore = StateRead(caller, first, before, typed, kube.sources.at).restore
         resources, names = compared(types, before, after, namespace)
         answer = lost(before, after, resources=resources, namespace=namespace, names=names)
@@ -183,11 +185,13 @@ def lost(
         )
     if of_week is not None and of_week.not_compared:
         call.reporting.note(of_week.limit(call.now()))
+    is_lost = any(counts[kind] for kind in Change if kind is not Change.CREATED)
+    if period and not is_lost:
+        call.reporting.note(period)
     if doubt:
         call.reporting.warn(f"{doubt}. To choose an etcd, add --endpoints")
     if is_absent:
         return ExitStatus.USAGE
-    is_lost = any(counts[kind] for kind in Change if kind is not Change.CREATED)
     return ExitStatus.WARNINGS if is_lost or earlier or others else None
 
 

@@ -95,11 +95,13 @@ def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> i
     with --overwrite. Objects that were added since are listed, also with the exit status 3; --prune deletes them. What is replaced
     or deleted is saved first, in the state directory.
 
-    Controllers may have put something in the way, such as an empty claim or a finalizer. A terminal asks whether to remove it.
-    --yes alone removes nothing, and prints the command with --replace. No volume is deleted.
+    On a terminal, the plan has the whole accident: also its objects outside of your selection, what must be overwritten, and
+    what controllers have put in the way, such as an empty claim. You take all of it, only what is missing, or nothing; what you
+    leave is no error. --yes alone overwrites and removes nothing, and prints the one command for the whole. No volume is deleted.
 
-    In a repository, the command reads the state before the latest deletion of objects that you ask for, or else before their
-    latest change. It also searches the history of the running etcd, which it first saves as an extra backup.
+    Without SOURCE, all repositories of backstay.toml are asked. In a repository, the command reads the state before the latest
+    deletion of objects that you ask for, or else before their latest change. It also searches the history of the running etcd,
+    which it first saves: in the archive, or without one as an extra backup.
     If that state passes over newer backups because of objects that you did not name, or if an object has several plausible
     versions, it asks. --at chooses a state. You can rerun an interrupted restore.
 
@@ -113,13 +115,14 @@ def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> i
     with open_job(request, caller_of(call), call.environment) as job, Screens(call, job) as screens:
         if (plan := job.plan()) is None:
             return ExitStatus.WARNINGS
-        screens.warn(plan)
         if call.dry_run:
+            screens.warn(plan)
             screens.show_plan(plan)
             return None if plan.is_complete and not (request.prune and plan.unlisted) else ExitStatus.WARNINGS
-        if plan.changes_cluster:
-            screens.confirm(plan)
-        job.carry_out(plan)
-        screens.show_result(plan)
-        job.finish(plan)
-    return None
+        if (chosen := screens.ask(plan)) is None:
+            return ExitStatus.INTERRUPTED
+        job.carry_out(chosen)
+        screens.show_result(chosen)
+        remarks = job.finish(chosen)
+        screens.show_ending(chosen, remarks)
+    return ExitStatus.WARNINGS if remarks and not chosen.is_chosen else None

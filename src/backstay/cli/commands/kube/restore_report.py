@@ -25,6 +25,7 @@ from backstay.kube.restore.steps import Action, Addition, Cause, Obstacle, Obsta
 from backstay.kube.restore.volumes import Data, Fate
 from backstay.kube.safe_access import mappings, text
 from backstay.text.plural import counted, plural
+from backstay.text.times import moment_text
 
 _MOST_NAMED, _MOST_LISTED = 10, 50
 _COST_OF_REPLACEMENT = {
@@ -44,93 +45,161 @@ _UNRETAINED = (
 
 
 def plan_text(plan: Plan) -> str:
-    """The plan: what is created, what stays, and what a person must know before the restore."""
+    """The plan: what is written, what stays, and what a person must know before the restore."""
+    sections = (
+        _creations, _changes, _deletions, _kept_objects, _removals, _waiting_objects, _conflicts, _other_differences,
+        _storage, _adaptations, _side_effects, _omissions, _rest_of_accident,
+    )  # fmt: skip
+    return "\n".join(line for section in sections for line in section(plan)).lstrip("\n")
+
+
+def _creations(plan: Plan) -> Iterator[str]:
     create = list(plan.of(Action.CREATE))
-    lines = []
     if create:
-        lines += [f"CREATE  {counted(len(create), 'object')}", *_by_kind(create)]
+        yield f"CREATE  {counted(len(create), 'object')}"
+        yield from _by_kind(create)
     if needed := [_title(step) for step in create if step.is_dependency]:
-        lines.append(f"NEEDED  {_named(needed)}: not selected, but the selected objects need them")
+        yield f"NEEDED  {_named(needed)}: not selected, but the selected objects need them"
     if finished := list(plan.of(Action.FINISH)):
-        lines.append(f"FINISH  {_named(map(_title, finished))}")
+        yield f"FINISH  {_named(map(_title, finished))}"
+
+
+def _changes(plan: Plan) -> Iterator[str]:
     if overwritten := list(plan.of(Action.OVERWRITE)):
-        lines += ["OVERWRITE  now -> afterwards", *(line for step in overwritten for line in _overwrite_lines(step))]
+        yield "OVERWRITE  now -> afterwards"
+        for step in overwritten:
+            yield from _overwrite_lines(step)
     if patched := [step for step in plan.attempted if step.patched_fields and step.may_be_created]:
-        lines += ["PATCH   backup -> afterwards", *_patch_lines(patched)]
+        yield "PATCH   backup -> afterwards"
+        yield from _patch_lines(patched)
     if spared := [_title(step) for step in plan.steps if step.is_spared]:
-        lines.append(f"NO PATCH  {_named(spared)}: a patch changes only objects that are created or named")
+        yield f"NO PATCH  {_named(spared)}: a patch changes only objects that are created or named"
+
+
+def _deletions(plan: Plan) -> Iterator[str]:
     if plan.pruned:
-        lines += [
-            "DELETE  added since the backup",
-            *(f"  {_title(addition)}" for addition in plan.pruned if not addition.is_dependent),
-        ]
+        yield "DELETE  added since the backup"
+        yield from (f"  {_title(addition)}" for addition in plan.pruned if not addition.is_dependent)
     if dependents := [addition for addition in plan.pruned if addition.is_dependent]:
-        lines += ["DELETED WITH THEM  by Kubernetes", *(f"  {_title(addition)}" for addition in dependents)]
+        yield "DELETED WITH THEM  by Kubernetes"
+        yield from (f"  {_title(addition)}" for addition in dependents)
+
+
+def _kept_objects(plan: Plan) -> Iterator[str]:
     if kept := sum(not step.adaptation and step.has_old_data for step in plan.of(Action.KEEP)):
-        lines.append(f"KEEP    {kept} {plural(kept, 'is', 'are')} as in the backup")
+        yield f"KEEP    {kept} {plural(kept, 'is', 'are')} as in the backup"
     if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
         kinds = Counter((step.identity.kind.lower(), step.identity.resource) for step in awaited)
         named = ", ".join(counted(count, *words) for words, count in kinds.items())
-        lines.append(f"EXPECT  {named}: controllers create them, and the restore waits for them")
-    lines += _obstacles(plan, plan.removed, "REPLACE  each is saved first")
-    lines += _in_the_way(plan)
+        yield f"EXPECT  {named}: controllers create them, and the restore waits for them"
+
+
+def _removals(plan: Plan) -> Iterator[str]:
+    yield from _obstacles(plan, plan.removed, "REPLACE  each is saved first")
+    yield from _in_the_way(plan)
+
+
+def _waiting_objects(plan: Plan) -> Iterator[str]:
     in_the_way = {obstacle.reference for obstacle in plan.obstacles}
-    if held := [step for step in create if step.held and step.reference not in in_the_way]:
-        lines += [
+    if held := [step for step in plan.of(Action.CREATE) if step.held and step.reference not in in_the_way]:
+        yield from (
             "",
             "BEING DELETED  Kubernetes cannot take a deletion back, so the restore waits until these are gone",
-        ]
-        lines += [*(f"  {_title(step)}  {printable(step.held)}" for step in held[:_MOST_NAMED]), *_more(held)]
+        )
+        yield from (f"  {_title(step)}  {printable(step.held)}" for step in held[:_MOST_NAMED])
+        yield from _more(held)
     if deferred := list(plan.of(Action.DEFER)):
-        lines += [
-            "",
-            "LATER  cannot be read now; created after the other objects, if missing",
-            *_deferred_lines(deferred),
-        ]
-    if conflicts := [
+        yield from ("", "LATER  cannot be read now; created after the other objects, if missing")
+        yield from _deferred_lines(deferred)
+
+
+def _conflicts(plan: Plan) -> Iterator[str]:
+    in_the_way = {obstacle.reference for obstacle in plan.obstacles}
+    updatable = [
         step for step in plan.of(Action.CONFLICT) if not step.fixed_fields and step.reference not in in_the_way
-    ]:
-        lines += ["", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME", *_differing(conflicts)]
-    if fixed := [
-        step for step in plan.steps if step.fixed_fields and not (step.prospect and step.reference in in_the_way)
-    ]:
-        lines += ["", "CONFLICT  no update can take these fields back; backup -> now"]
-        lines += [*(line for step in fixed[:_MOST_NAMED] for line in _fixed_lines(step)), *_more(fixed)]
+    ]
+    if conflicts := [step for step in updatable if not step.is_later_work]:
+        yield from ("", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME")
+        yield from _differing(conflicts)
+    if later := [step for step in updatable if step.is_later_work]:
+        yield from ("", "CHANGED SINCE  not in the accident, so it stays as it is")
+        yield from _differing(later)
+    fixed = [step for step in plan.steps if step.fixed_fields and not (step.prospect and step.reference in in_the_way)]
+    if fixed:
+        yield from ("", "CONFLICT  no update can take these fields back; backup -> now")
+        for step in fixed[:_MOST_NAMED]:
+            yield from _fixed_lines(step)
+        yield from _more(fixed)
+
+
+def _other_differences(plan: Plan) -> Iterator[str]:
     if staying := [addition for addition in plan.added if not addition.is_pruned]:
-        lines += ["", "ADDED  since the backup; only --prune deletes such objects", *_addition_lines(staying)]
+        yield from ("", "ADDED  since the backup; only --prune deletes such objects")
+        yield from _addition_lines(staying)
     if doubted := [_title(step) for step in plan.steps if step.is_in_doubt]:
-        lines += ["", f"EARLIER  {_named(doubted)}: changed or added just before this state, which is not undone"]
+        yield from ("", f"EARLIER  {_named(doubted)}: changed or added just before this state, which is not undone")
+
+
+def _storage(plan: Plan) -> Iterator[str]:
     if volumes := [*_volumes(plan.steps), *_reservations(plan), *_other_volumes(plan)]:
-        lines += ["", "VOLUMES", *volumes]
+        yield from ("", "VOLUMES", *volumes)
     if plan.takes_over_disks:
-        lines.append(f"  {_OLD_CLUSTER}")
-    lines += [f"  {line}" for line in _unretained(plan)]
+        yield f"  {_OLD_CLUSTER}"
+    yield from (f"  {line}" for line in _unretained(plan))
+
+
+def _adaptations(plan: Plan) -> Iterator[str]:
     if adapted := [step for step in plan.steps if step.adaptation and step.action is not Action.LEAVE]:
-        lines += ["", "ADAPTED", *_by_reason(adapted, lambda step: step.adaptation)]
-    again = [_title(step) for step in create if step.identity.group_resource == "jobs.batch"]
-    tokens = [_title(step) for step in create if text(step.stored, "type") == "kubernetes.io/service-account-token"]
-    noted = [
-        f"{_title(step)}: {step.why}" for step in create if step.identity.group_resource == "services" and step.why
-    ]
-    missed = [step for step in plan.of(Action.LEAVE) if step.problem]
-    stale = [
-        f"{_title(step)} has the former uid of {', '.join(map(str, step.former_uids))}"
-        for step in create
-        if step.former_uids
-    ]
-    if again or tokens or noted or stale or missed:
-        lines.append("")
-    if again:
-        lines.append(f"RUNS AGAIN  {_named(again)}")
-    if tokens:
-        lines.append(f"NEW TOKEN   {_named(tokens)}: clients that use the old one need the new one")
-    if noted:
-        lines.append(f"NEW ADDRESS  {_named(noted)}")
-    if stale:
-        lines.append(f"OLD UID     {_named(stale)}: the server gives new uids, so change it afterwards")
-    if missed:
+        yield from ("", "ADAPTED", *_by_reason(adapted, lambda step: step.adaptation))
+
+
+def _side_effects(plan: Plan) -> Iterator[str]:
+    lines = list(_effects_of_creations(list(plan.of(Action.CREATE))))
+    if missed := [step for step in plan.of(Action.LEAVE) if step.problem]:
         lines += ["NOT RESTORED", *_by_reason(missed, lambda step: step.problem)]
-    return "\n".join([*lines, *_omissions(plan)]).lstrip("\n")
+    if lines:
+        yield from ("", *lines)
+
+
+def _effects_of_creations(create: Sequence[Step]) -> Iterator[str]:
+    if jobs := [_title(step) for step in create if step.identity.group_resource == "jobs.batch"]:
+        yield f"RUNS AGAIN  {_named(jobs)}"
+    if tokens := [
+        _title(step) for step in create if text(step.stored, "type") == "kubernetes.io/service-account-token"
+    ]:
+        yield f"NEW TOKEN   {_named(tokens)}: clients that use the old one need the new one"
+    if services := [step for step in create if step.identity.group_resource == "services" and step.why]:
+        yield f"NEW ADDRESS  {_named(f'{_title(step)}: {step.why}' for step in services)}"
+    if stale := [step for step in create if step.former_uids]:
+        names = (f"{_title(step)} has the former uid of {', '.join(map(str, step.former_uids))}" for step in stale)
+        yield f"OLD UID     {_named(names)}: the server gives new uids, so change it afterwards"
+
+
+def _rest_of_accident(plan: Plan) -> Iterator[str]:
+    if plan.outside:
+        fate = "not restored" if plan.whole_command else "a part of this plan"
+        yield from (
+            "",
+            f"NOT SELECTED  lost in the same accident, and {fate}",
+            f"  {_named(map(_title, plan.outside))}",
+        )
+
+
+def ending_text(plan: Plan, time: datetime | None, now: datetime) -> str:
+    """The last lines for a person: what is back, and what was left. `time` is that of the restored state, if it is known."""
+    back = sum(step.is_done for step in plan.writing)
+    since = "" if time is None else f", from the state of {moment_text(time, now)} UTC"
+    lines = [f"{counted(back, 'object is', 'objects are')} back{since}."]
+    left = [_title(step) for step in plan.of(Action.CONFLICT)]
+    left += [_title(addition) for addition in plan.added if not addition.is_gone]
+    if left:
+        lines.append(f"Left as it is: {_named(left)}")
+    missing = [step for step in plan.steps if step.is_left_out and not _is_routine(step)]
+    if missing := missing + (plan.outside if plan.whole_command else []):
+        lines.append(f"Not restored: {_named(map(_title, missing))}")
+    if empty := [_title(step) for step in plan.steps if step.is_done and not step.has_old_data]:
+        lines.append(f"Check the data of: {_named(empty)}")
+    return "\n".join(["", *lines])
 
 
 def question(plan: Plan) -> str:
@@ -138,9 +207,16 @@ def question(plan: Plan) -> str:
     deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
     removal = f", and remove {len(plan.removed)} in their way" if plan.removed else ""
     retention = f", and retain {counted(len(plan.retained), 'volume')}" if plan.retained else ""
-    asked = f"Restore {counted(len(plan.attempted), 'object')}{removal}{retention}{deletion}?"
+    overwritten = len(list(plan.of(Action.OVERWRITE)))
+    overwriting = f" ({overwritten} by overwriting)" if overwritten else ""
+    asked = f"Restore {counted(len(plan.attempted), 'object')}{overwriting}{removal}{retention}{deletion}?"
+    return " ".join([*cautions(plan), asked])
+
+
+def cautions(plan: Plan) -> list[str]:
+    """What a person must read right before any question."""
     takeover = ["The old cluster must no longer use the disks."] if plan.takes_over_disks else []
-    return " ".join([*takeover, *_unretained(plan), asked])
+    return [*takeover, *_unretained(plan)]
 
 
 def needs_second_command(plan: Plan) -> bool:
@@ -192,7 +268,9 @@ def other_losses_text(plan: Plan) -> str:
     if plan.why_unsearched:
         return wrapped_lines(f"\n\nUNKNOWN  whether other objects are missing: {printable(plan.why_unsearched)}")
     if (losses := plan.other_losses) is None:
-        return ""
+        has_own_advice = plan.next_command and not plan.is_chosen
+        command = "" if has_own_advice else plan.whole_command or plan.next_command
+        return f"\n\nTo restore the rest of the accident:\n  {command}" if command else ""
     when = "in the same accident" if losses.is_same_accident else "since this state"
     names = wrapped_lines(f"  {printable(summary(losses.objects))}")
     return f"\n\nSTILL MISSING  deleted {when}, and not selected\n{names}\nTo restore that too:\n  {losses.command}"

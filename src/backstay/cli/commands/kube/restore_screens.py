@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Self
+
+import click
 
 from backstay import errors
 from backstay.cli.commands.kube import restore_report as report
+from backstay.cli.commands.kube.restore_question import Answer, ask_person
+from backstay.cli.commands.kube.restore_report import plan_text
 from backstay.cli.context import Call
+from backstay.cli.options.shared import Format
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
+from backstay.cli.output.reporter import LogFormat
 from backstay.cli.output.result import show_text
 from backstay.cli.output.tables import printable
 from backstay.kube.restore.steps import Plan
 from backstay.undelete.job import RestoreJob
+from backstay.undelete.selection_restore import OpenState
 
 
 class Screens:
@@ -38,22 +46,50 @@ class Screens:
 
     def show_plan(self, plan: Plan) -> None:
         """Print the result of a dry run."""
-        reminder = self._job.state.reminder
-        ending = f"\n\n{reminder}" if reminder and report.needs_second_command(plan) and not plan.next_command else ""
+        reminder = self._job.state.name.reminder
+        ending = f"\n\n{reminder}" if reminder and report.needs_second_command(plan) and not _next_command(plan) else ""
+        heading = self._heading(self._job.state)
         self._call.show(
             self._plain(plan, is_verified=False),
-            lambda: wrapped_lines(f"{self._heading()}\n\n{report.plan_text(plan)}{ending}") + _next_command(plan),
+            lambda: wrapped_lines(f"{heading}\n\n{plan_text(plan)}{ending}") + _next_command(plan),
         )
 
-    def confirm(self, plan: Plan) -> None:
-        """Print the plan, and ask. Raises `INTERRUPTED` unless the answer is yes."""
+    def ask(self, named: Plan) -> Plan | None:
+        """Print the plan, and ask once. Returns the plan to carry out; None if a person at a terminal wants nothing.
+
+        Raises `INTERRUPTED` if a script does not confirm.
+        """
+        job = self._job
+        shown = named if job.whole is None else job.whole.plan
+        self.warn(shown)
+        if not shown.changes_cluster:
+            return named
+        heading = self._heading(job.state if job.whole is None else job.whole.selection.state)
         show_text(
-            lambda: (
-                wrapped_lines(report.plan_text(plan)) + _next_command(plan) + wrapped_lines(f"\n\n{self._heading()}")
-            ),
-            err=True,
+            lambda: wrapped_lines(plan_text(shown)) + _next_command(shown) + wrapped_lines(f"\n\n{heading}"), err=True
         )
-        self._call.confirm(wrapped_lines(report.question(plan)))
+        if not job.has_person:
+            self._call.confirm(wrapped_lines(report.question(shown)))
+            return named
+        answer = ask_person(shown, has_smaller_plan=shown is not named and named.changes_cluster, place=job.namespace)
+        if answer is Answer.NOTHING:
+            click.echo("Nothing was changed.", err=True)
+            return None
+        return job.choose(named, takes_all=answer is Answer.ALL)
+
+    def show_ending(self, plan: Plan, remarks: Sequence[errors.BackstayError]) -> None:
+        """Print the last lines. Raises the first remark for a program that reads JSON or YAML, and has chosen nothing."""
+        reporting = self._call.reporting
+        is_program = self._call.output is not Format.TABLE or reporting.log_format is LogFormat.JSON
+        for remark in remarks:
+            if is_program and not plan.is_chosen:
+                raise remark
+            say = reporting.note if plan.is_chosen else reporting.warn
+            say(printable(f"{remark.what}: {remark.why}; {remark.next_step}"))
+        if plan.is_chosen:
+            found = self._job.choice.found
+            time = None if found is None else found.known_time
+            click.echo(wrapped_lines(report.ending_text(plan, time, self._call.now())), err=True)
 
     def show_result(self, plan: Plan) -> None:
         """Print what has happened, what is still missing, and the way back."""
@@ -68,16 +104,17 @@ class Screens:
             lambda: wrapped_lines(report.result_text(plan)) + report.other_losses_text(plan) + way_back,
         )
 
-    def _heading(self) -> str:
-        job = self._job
+    def _heading(self, state: OpenState) -> str:
         access = self._job.api.access
-        return printable(f"{job.choice.source}, revision {job.stored.revision}  ->  {access.server} ({access.context})")
+        return printable(
+            f"{state.choice.source}, revision {state.objects.revision}  ->  {access.server} ({access.context})"
+        )
 
     def _plain(self, plan: Plan, *, is_verified: bool) -> dict[str, Plain]:
         job = self._job
         return {
-            "revision": int(job.stored.revision),
-            "at": job.choice.kube.sources.at,
+            "revision": int(job.state.objects.revision),
+            "at": job.state.choice.kube.sources.at,
             "server": job.api.access.server,
             "context": job.api.access.context,
             "warnings": [*self._warnings],
@@ -88,6 +125,7 @@ class Screens:
             "inTheWay": report.obstacles_plain(plan),
             "retainedVolumes": [*plan.retained],
             "replaceCommand": plan.next_command,
+            "wholeCommand": plan.whole_command or plan.next_command,
             "added": report.added_plain(plan),
             "lacks": report.lacks_plain(plan),
             "stillMissing": report.other_losses_plain(plan),
@@ -95,4 +133,6 @@ class Screens:
 
 
 def _next_command(plan: Plan) -> str:
+    if plan.whole_command:
+        return f"\n\nTo restore the whole accident:\n  {plan.whole_command}"
     return f"\n\nTo save and replace what is in the way:\n  {plan.next_command}" if plan.next_command else ""

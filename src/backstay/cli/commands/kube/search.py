@@ -6,6 +6,8 @@ Values of Secrets are removed before the search, so that nobody can guess them.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
@@ -18,6 +20,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.kube.resource_arguments import warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
+from backstay.resolve.sources import find_repository
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects
@@ -26,6 +29,8 @@ if TYPE_CHECKING:
     from backstay.kube.values import KubernetesObject
 
 _FOUND_NOTHING = 1
+_NO_MATCH = "no object matches"
+_SECRETS_HIDDEN = "the values of Secrets were not searched; to search them, add --show-secrets"
 
 
 class Hit(NamedTuple):
@@ -50,7 +55,7 @@ class Hit(NamedTuple):
 @click.option("--field", default="", metavar="FIELDS", help="Objects with these fields: spec.nodeName=node-a.")
 @click.option("--jsonpath", default="", metavar="PATH", help="Objects that have a value at this JSONPath.")
 @click.option("--ignore-case", is_flag=True, help="Ignore the difference between capital and small letters.")
-@click.option("--history", is_flag=True, help="Search every stored revision, also of deleted objects.")
+@click.option("--history", is_flag=True, help="Search all kept days and revisions, also deleted objects.")
 @click.option("--managed-fields", is_flag=True, help="Search metadata.managedFields too.")
 @click.option("--show-secrets", is_flag=True, help="Search and show the values of Secrets too.")
 @click.option(
@@ -82,36 +87,56 @@ def command(
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))
     searches = _searches(text, label, field, jsonpath, ignore_case=ignore_case)
-    with kube.open(source, call.reporting) as objects:
-        wanted = "" if ignore_case else text
-        every = watched(
-            _objects(objects, types, namespace, wanted, history=history, show_secrets=show_secrets),
-            call.reporting,
-            "search",
-        )
-        found = _hits(every, searches, show_secrets=show_secrets, managed=managed_fields)
-        hits = []
-        for hit in found:
-            hits.append(hit)
-            if len(hits) == limit:
-                call.reporting.warn(
-                    f"the search stopped after {limit} matches, and there may be more: to see them, raise --limit",
-                    limit=limit,
-                )
-                break
+    find = partial(_hits, searches=searches, show_secrets=show_secrets, managed=managed_fields)
+    wanted = "" if ignore_case else text
+    versions = partial(
+        _objects, types=types, namespace=namespace, wanted=wanted, history=history, show_secrets=show_secrets
+    )
+    hides_secrets = bool(text) and not show_secrets
+    repository = find_repository(source, kube.sources.access)
+    if history and repository is not None and not (repository[1] or kube.sources.at or kube.revision):
+        from backstay.undelete.kept_objects import KeptObjects
+
+        kept = KeptObjects(kube, source, versions, call.reporting)
+        hits = _first_hits(call, find(watched(kept.read(), call.reporting, "search")), limit)
+        hits.sort(key=lambda hit: hit.object.mod_revision)
         if not hits:
-            resources = [objects.find(type_name) for type_name in types.split(",") if type_name]
-            if not _is_there(objects, resources, namespace):
-                warn_if_absent([objects], resources, namespace, call.reporting)
-            elif text and not show_secrets and _has_secrets(objects, resources, namespace):
-                call.reporting.note("the values of Secrets were not searched; to search them, add --show-secrets")
-            else:
-                call.reporting.note("no object matches")
+            call.reporting.note(_SECRETS_HIDDEN if hides_secrets and (not types or "secret" in types) else _NO_MATCH)
+        if len(hits) < limit:
+            call.reporting.note(kept.period.describe(call.now()))
+    else:
+        with kube.open(source, call.reporting) as objects:
+            hits = _first_hits(call, find(watched(versions(objects), call.reporting, "search")), limit)
+            if not hits:
+                _say_no_match(call, objects, types, namespace, hides_secrets=hides_secrets)
     with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
         for hit in hits:
             secrets.count(hit.object)
         call.show([_plain(match) for match in hits], lambda: _table(hits, history=history))
     return None if hits else _FOUND_NOTHING
+
+
+def _first_hits(call: Call, found: Iterator[Hit], limit: int) -> list[Hit]:
+    hits = list(islice(found, limit))
+    if len(hits) == limit:
+        call.reporting.warn(
+            f"the search stopped after {limit} matches, and there may be more: to see them, raise --limit", limit=limit
+        )
+    return hits
+
+
+def _say_no_match(call: Call, objects: Objects, types: str, namespace: str | None, *, hides_secrets: bool) -> None:
+    from backstay.resolve.point_in_time import period_of_opened
+
+    resources = [objects.find(type_name) for type_name in types.split(",") if type_name]
+    if not _is_there(objects, resources, namespace):
+        warn_if_absent([objects], resources, namespace, call.reporting)
+    elif hides_secrets and _has_secrets(objects, resources, namespace):
+        call.reporting.note(_SECRETS_HIDDEN)
+    else:
+        call.reporting.note(_NO_MATCH)
+    if period := period_of_opened(objects, call.now()):
+        call.reporting.note(f"{period}; --history without --at searches all that is kept")
 
 
 def _is_there(objects: Objects, resources: list[Resource], namespace: str | None) -> bool:

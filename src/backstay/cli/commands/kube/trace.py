@@ -78,7 +78,11 @@ def trace(
         if isinstance(objects.source, LiveSource):
             seconds = duration_seconds(duration) if duration else None
             steps = new_steps(objects.source, objects, story, wanted, seconds=seconds)
-            call.reporting.note(f"watching {wanted} since revision {objects.revision}")
+            ends = [f"it is {until}"] * bool(until) + [f"{duration} have passed"] * bool(duration)
+            end = " or ".join([*ends, "you press Ctrl-C"])
+            call.reporting.note(
+                f"watching {wanted} since revision {objects.revision}: waiting for changes, until {end}"
+            )
             if any(objects.objects(Choice(resource, scope or None, name))):
                 call.reporting.note(
                     "it exists already, so only new changes appear; `backstay kube history` shows the earlier ones"

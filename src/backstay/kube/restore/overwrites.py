@@ -1,0 +1,60 @@
+"""Tells the conflicts that belong to the accident from later work. Only the first kind is offered for overwriting."""
+
+from __future__ import annotations
+
+from backstay.kube.history.accidents import Reach
+from backstay.kube.history.edits import is_edited_since_creation
+from backstay.kube.restore.conflicts import is_recreation
+from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.safe_access import text
+
+
+def mark_later_work(plan: Plan, reach: Reach | None) -> None:
+    """Set `is_later_work` in the conflicts that an overwrite would cost somebody's work. `reach` is None without a history."""
+    conflicts = [step for step in plan.of(Action.CONFLICT) if step.living and step.fields]
+    is_open = any(plan.of(Action.CREATE, Action.FINISH)) or any(map(_is_lost, conflicts))
+    for step in conflicts:
+        living = step.living or {}
+        if step.fixed_fields:
+            continue
+        if is_recreation(step.stored, living):
+            step.is_later_work = reach is not None and not is_open and not reach.is_edit_of(step.reference)
+        elif reach is not None and not step.is_named and not reach.is_edit_of(step.reference):
+            step.is_later_work = not (is_open and reach.is_followed_by(living))
+
+
+def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
+    """The conflicts that the whole restore overwrites.
+
+    Without a history, an edit beside a deletion may be anybody's work. It is offered only if the user can mean nothing else.
+    """
+    in_the_way = {obstacle.reference for obstacle in plan.obstacles}
+    conflicts = [step for step in plan.steps if step.reference not in in_the_way and may_be_overwritten(step)]
+    replacements = [step for step in conflicts if is_recreation(step.stored, step.living or {})]
+    has_losses = bool(replacements or plan.obstacles) or any(step.was_missing for step in plan.attempted)
+    offers_edits = knows_accident or not has_losses
+    return [
+        step
+        for step in conflicts
+        if step in replacements or (_is_same_object(step) and (offers_edits or step.is_named))
+    ]
+
+
+def may_be_overwritten(step: Step) -> bool:
+    """Whether an update ends a conflict that is no later work.
+
+    Only a name allows fewer replicas, and an older definition, which would take fields from existing objects.
+    """
+    is_updatable = step.action is Action.CONFLICT and bool(step.living) and not step.fixed_fields
+    needs_decision = step.identity.kind == "CustomResourceDefinition" or step.stops_replicas
+    return is_updatable and not needs_decision and not step.is_later_work
+
+
+def _is_same_object(step: Step) -> bool:
+    return text(step.living, "metadata", "uid") == text(step.stored, "metadata", "uid")
+
+
+def _is_lost(step: Step) -> bool:
+    """Whether another object has taken its place, and nobody has worked on that one since."""
+    living = step.living or {}
+    return is_recreation(step.stored, living) and (bool(step.fixed_fields) or not is_edited_since_creation(living))

@@ -1,0 +1,268 @@
+"""A question about the past goes to all copies, and every command gives the same answer. The keys have left the hosts."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import random
+import re
+import shlex
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.cli.commands.console.site import made_site
+from backstay.cli.output.reporter import Reporting
+from backstay.etcd import Client, ConnectionOptions
+from backstay.kube.objects import Settings
+from backstay.resolve.connection_options import resolve
+from backstay.resolve.repositories import Access
+from backstay.resolve.sources import Sources
+from tests.support.backups.timer_hosts import Said, TimerHosts, timer_hosts
+from tests.support.console.console_pages import follow
+from tests.support.console.console_server import served
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.harness.sampling import few
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.kubernetes import small_cluster
+from tests.support.kubernetes.namespace_lives import Namespaces
+from tests.support.kubernetes.small_api_server import SmallApiServer
+from tests.support.kubernetes.small_cluster import made
+
+etcd = small_cluster.etcd
+server = small_cluster.server
+
+COPIES = ("near", "far")
+STORIES = [
+    "near-paused-1", "near-away-3", "near-late-1", "far-paused-3", "near-gap-1",
+    *("-".join(case) for case in itertools.product(COPIES, ("paused", "away", "late", "gap"), "13")),
+]  # fmt: skip
+
+
+class Story:
+    """README's set-up with two copies. cp1 has made the last backup, and so keeps the archive."""
+
+    def __init__(self, hosts: TimerHosts, cluster: Namespaces, server: SmallApiServer) -> None:
+        self.hosts, self.cluster, self.server = hosts, cluster, server
+        self.names = ["cp1"]
+        self.keys = ["-i", hosts.key]
+
+    def set_up(self, count: int = 1, *options: str, late: str = "") -> None:
+        hosts = self.hosts
+        places = [word for copy in COPIES for word in ("--to", hosts.root / copy)]
+        night = f"{hosts.now() + timedelta(hours=12):%H}:00"
+        hosts.must("config", "init", "--endpoints", self.server.etcd, *places, "--schedule", night, *options)
+        self._text = re.sub(r"(?m)^state_dir.*", "", hosts.config.read_text())
+        self.use(*(copy for copy in COPIES if copy != late))
+        hosts.key.parent.mkdir()
+        for file in (*hosts.root.glob("recovery-*"), hosts.root / hosts.key.name):
+            file.rename(hosts.key.parent / file.name)
+        self.names = [f"cp{number}" for number in range(1, count + 1)]
+        for name, copy in itertools.product(self.names[1:], COPIES):
+            kit = hosts.key.parent / f"recovery-{copy}.txt"
+            hosts.must("admit", copy, "--writer", name, "--root-key", kit, host=name)
+        for name in reversed(self.names):
+            hosts.type("run", "--now", host=name)
+
+    def use(self, *copies: str) -> None:
+        self.hosts.config.write_text(
+            re.sub(r"(?m)^repositories = .*", f"repositories = {json.dumps(copies)}", self._text)
+        )
+
+    def write(self, name: str, value: str) -> None:
+        self.cluster.put(made("ConfigMap", name, data={"v": value}))
+
+    def value(self, name: str) -> str | None:
+        found = self.server.find("configmap", name, "shop")
+        return found and found["data"]["v"]
+
+    def tick(self) -> None:
+        """Each host's timer runs, and then the API server compacts."""
+        self.hosts.wait(minutes=2)
+        for name in self.names:
+            self.hosts.type("run", "--once", host=name)
+        self.cluster.client.kv.compact(self.cluster.client.maintenance.status().header.revision, physical=True)
+        self.cluster.client.kv.put(b"compact_rev_key", b"")
+
+    @contextmanager
+    def without(self, copy: str) -> Iterator[None]:
+        place = self.hosts.root / copy
+        away = place.rename(place.with_name("away"))
+        yield
+        away.rename(place)
+
+    def json(self, *words: object, host: str = "cp1") -> Any:
+        said = self.hosts.type(*words, "-o", "json", host=host)
+        assert said.status in (0, 3), said.out + said.err
+        return json.loads(said.out)
+
+    def backups(self) -> int:
+        return sum(len(list(self.hosts.root.glob(f"{copy}/manifests/*/*"))) for copy in COPIES)
+
+    def console_page(self, address: str) -> str:
+        environment = self.hosts.environment() | {"BACKSTAY_IDENTITY": str(self.hosts.key)}
+        sources = Sources(resolve({}, {}), Access.from_arguments((), environment))
+        with served(made_site("", sources, Settings(), Reporting()), environment) as console:
+            return follow(console, address)
+
+    def recovery_plan(self, etcd: EtcdProcess) -> Said:
+        """On a machine with the address of `etcd`, and without its data."""
+        root = self.hosts.root / "node"
+        plane = ControlPlane(root, peers.newest())
+        manifest = root / "etc/kubernetes/manifests/etcd.yaml"
+        manifest.write_text(manifest.read_text().replace(plane.peer_url, etcd.peer_url))
+        self.hosts.config.write_text(self.hosts.config.read_text().replace(etcd.endpoint, plane.endpoint))
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setitem(self.hosts.variables, "BACKSTAY_HOST_ROOT", str(root))
+            return self.hosts.type("recover", "--plan", "-v", "--config", self.hosts.config, *self.keys)
+
+
+@pytest.fixture
+def story(etcd: EtcdProcess, server: SmallApiServer, tmp_path: Path) -> Iterator[Story]:
+    with timer_hosts(tmp_path / "hosts") as hosts, Client(ConnectionOptions.of([etcd.endpoint])) as client:
+        hosts.variables["KUBECONFIG"] = str(server.kubeconfig)
+        cluster = Namespaces(client, hosts.now)
+        cluster.create("shop", 20, days_ago=30)
+        cluster.create("pay", 3, days_ago=30)
+        running = Story(hosts, cluster, server)
+        cluster.compact()
+        running.write("menu", "night")
+        yield running
+
+
+def work_and_delete(story: Story, seed: str) -> None:
+    for number in range(random.Random(seed).randint(1, 3)):
+        story.write("menu", f"draft-{number}")
+        story.tick()
+    story.write("menu", "today")
+    story.write("offers", "today")
+    story.tick()
+    for name in ("menu", "offers"):
+        story.cluster.remove(f"configmaps/shop/{name}")
+    story.tick()
+
+
+@pytest.mark.parametrize("case", few(list(dict.fromkeys(STORIES)), 5))
+def test_all_commands_name_the_newest_state_that_any_copy_has(story: Story, etcd: EtcdProcess, case: str) -> None:
+    copy, fault, count = case.split("-")
+    hosts = story.hosts
+    story.set_up(int(count), late=copy if fault == "late" else "")
+    if fault == "late":
+        work_and_delete(story, case)
+        story.use(*COPIES)
+    else:
+        with story.without(copy):
+            work_and_delete(story, case)
+    if fault in ("late", "gap"):  # a new backup begins its archive, and its state is as new as the other one
+        story.tick()
+        story.tick()
+    if fault == "away":
+        (hosts.root / copy).rename(hosts.root / "away")
+    newest = story.cluster.client.maintenance.status().header.revision - 1
+    backups = story.backups()
+
+    assert story.json("restore", "--to", "a.db", *story.keys)["revision"] == newest
+    lost = story.json("kube", "lost", "-n", "shop", *story.keys)
+    state = lost["at"]
+    assert lost["counts"]["deleted"] == 2 and lost["gap"] is None
+    for name in story.names:
+        assert story.json("kube", "restore", "-n", "shop", "--dry-run", *story.keys, host=name)["at"] == state
+    history = hosts.type("kube", "history", "cm/menu", "-n", "shop", *story.keys)
+    assert "-> today" in history.out and state.partition("@")[0] in history.err
+    assert len(story.json("kube", "search", "today", "--history", *story.keys)) == 2
+    assert state in story.console_page("/etcd/changes?search=1&ns=shop")
+    assert story.backups() == backups
+
+    hosts.must("kube", "restore", "-n", "shop", "--yes", *story.keys * (fault in ("late", "gap")))
+    assert (story.value("menu"), story.value("offers"), story.backups()) == ("today", "today", backups)
+    newest = story.json("restore", "--to", "b.db", *story.keys)["revision"]
+    assert newest == story.cluster.client.maintenance.status().header.revision
+    plan = story.recovery_plan(etcd)
+    assert re.search(rf"(revision |@){newest}\b", plan.out + plan.err), plan
+
+
+def test_the_name_of_a_repository_narrows_the_question_and_a_copy_that_is_away_is_named(story: Story) -> None:
+    story.set_up()
+    with story.without("near"):
+        work_and_delete(story, "")
+        said = story.hosts.type("restore", "--to", "a.db")
+    assert said.status == 3 and "near may have a newer state" in said.err and "from far" in said.out
+    assert story.json("restore", "near", "--to", "b.db")["revision"] < story.json("restore", "--to", "c.db")["revision"]
+    assert story.json("kube", "restore", "near", "-n", "shop", "--dry-run")["gap"]
+
+
+def test_a_newer_copy_without_its_key_is_not_passed_over(story: Story) -> None:
+    story.set_up()
+    with story.without("near"):
+        work_and_delete(story, "")
+    kit = ("-i", story.hosts.key.parent / "recovery-near.txt")
+    said = story.hosts.type("restore", "--to", "a.db", *kit)
+    assert said.status == 3 and "far has a newer state" in said.err
+    said = story.hosts.type("kube", "restore", "-n", "shop", "--yes", *kit)
+    assert said.status == 7 and story.value("menu") is None, said
+
+
+@pytest.mark.parametrize("question", ["kube lost", "kube restore -n shop"])
+def test_a_question_saves_the_last_minutes_by_catching_up_and_advises_no_backup(story: Story, question: str) -> None:
+    story.set_up()
+    story.write("menu", "today")
+    story.cluster.remove("configmaps/shop/menu")
+    backups = story.backups()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("click.confirm", lambda *_, **__: (_ for _ in ()).throw(KeyboardInterrupt))
+        said = story.hosts.type(*question.split())
+    assert "backstay backup" not in said.err and "snapshot save" not in said.err
+    story.cluster.compact()
+    story.hosts.must("kube", "restore", "far", "-n", "shop", "--yes")
+    assert (story.value("menu"), story.backups()) == ("today", backups)
+
+
+def test_a_host_without_the_key_names_the_right_one_and_leaves_nothing_in_its_way(story: Story) -> None:
+    story.set_up(3)
+    work_and_delete(story, "")
+    said = story.hosts.type("kube", "restore", "-n", "shop", "--yes", host="cp2")
+    assert said.status == 7 and "has made it" in " ".join(said.err.split())
+    story.hosts.must("kube", "restore", "-n", "shop", "--yes")
+    assert story.value("menu") == "today"
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["kube lost", "kube restore -n shop --yes", "kube search absent", "kube search absent --history",
+     "kube get cm/absent -n shop", "kube get secrets -n shop", "kube history cm/absent -n shop"],
+)  # fmt: skip
+def test_nothing_found_names_what_was_read(story: Story, line: str) -> None:
+    story.set_up()
+    assert re.search(r"read (from|only the backup of) \d+ \w+ \d\d:\d\d UTC", story.hosts.type(*line.split()).err)
+
+
+def test_the_history_of_an_object_ends_with_the_way_back(story: Story) -> None:
+    story.set_up()
+    story.write("menu", "today")
+    story.write("menu", "bad")
+    story.tick()
+    (command,) = re.findall(
+        r"`\S* ?backstay ([^`]+)`", story.hosts.type("kube", "history", "cm/menu", "-n", "shop").err
+    )
+    story.hosts.must(*shlex.split(command), "--yes")
+    assert story.value("menu") == "today"
+
+
+@pytest.mark.parametrize("options", [(), ("--no-archive",)], ids=["archive", "extra backups"])
+def test_a_restore_names_the_deletions_before_its_state_until_they_are_back(
+    story: Story, options: tuple[str, ...]
+) -> None:
+    story.set_up(1, *options)
+    story.tick()
+    story.cluster.delete("pay")
+    story.tick()
+    assert "lacks the deleted namespace pay" in " ".join(story.hosts.type("restore", "--to", "a.db").err.split())
+    story.cluster.create("pay", 3)
+    story.tick()
+    said = story.hosts.type("restore", "--to", "b.db")
+    assert (said.status, "lack" in said.err) == (0, False), said
