@@ -56,11 +56,16 @@ from backstay.kube.restore.former_uids import note_former_uids
 from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
-from backstay.kube.restore.recreated_objects import is_extended_definition, registered_node, with_helm_marks
+from backstay.kube.restore.recreated_objects import (
+    is_extended_definition,
+    keep_assigned_addresses,
+    registered_node,
+    with_helm_marks,
+)
 from backstay.kube.restore.remedies import Remedies
 from backstay.kube.restore.request_bodies import body, restored_status
 from backstay.kube.restore.selection import Wanted, choose, dependents
-from backstay.kube.restore.service_addresses import Addresses, changed_addresses, with_assigned_addresses, without
+from backstay.kube.restore.service_addresses import Addresses, without
 from backstay.kube.restore.step_patches import StepPatches
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
 from backstay.kube.restore.storage_steps import StorageSteps
@@ -172,28 +177,15 @@ class Planner:
     def _verdict(self, step: Step, living: JsonObject | None) -> Verdict:
         if self._patches.spare(step, living) and step.body:
             self._make_body(step)
-        self._keep_assigned_addresses(step, living)
+        wants_old_addresses = self.is_other_cluster or step.reference in self._wanted.replaceable
+        if not wants_old_addresses and keep_assigned_addresses(step, living) and step.body:
+            self._make_body(step)
         verdict = judge(step.identity, step.stored, living, self.context, is_patched=step.is_patched)
         is_replaced = verdict.action is Action.CONFLICT and is_recreation(step.stored, living or {})
         if is_replaced and is_extended_definition(step.identity, verdict.fields) and not self._may_overwrite(step):
             step.adaptation = "it was installed again with more fields, and keeps them"
             return Verdict(Action.KEEP)
         return verdict
-
-    def _keep_assigned_addresses(self, step: Step, living: JsonObject | None) -> None:
-        """Only --replace with its name takes a working Service back to its old addresses."""
-        if step.identity.group_resource != "services" or not living or is_terminating(living):
-            return
-        is_exempt = self.is_other_cluster or step.reference in self._wanted.replaceable
-        is_patched = step.unpatched is not None and bool(changed_addresses(step.identity, step.unpatched, step.stored))
-        if is_exempt or is_patched or not is_recreation(step.stored, living):
-            return
-        if (adapted := with_assigned_addresses(step.stored, living)) != step.stored:
-            step.with_old_addresses = step.with_old_addresses or step.stored
-            step.stored = adapted
-            step.adaptation = "it was created again, and keeps its new address"
-            if step.body:
-                self._make_body(step)
 
     def _may_overwrite(self, step: Step) -> bool:
         return (obj := self.stored(step.reference)) is not None and obj.key in self._overwrite
@@ -250,7 +242,7 @@ class Planner:
         return {Reference.to(identity) for identity in map(self._objects.layout.identify, keys) if identity}
 
     def _add_dependents(self, steps: Iterable[Step], *, is_dependency: bool = False) -> None:
-        deleted = [step.reference for step in steps if _was_deleted(step)]
+        deleted = [step.reference for step in steps if step.was_deleted]
         for obj in dependents(self._objects, self._wanted, deleted):
             self._consider(obj, is_dependency=is_dependency)
 
@@ -270,7 +262,7 @@ class Planner:
     def _add_unfinished_relatives(self) -> None:
         """Add the owners of selected objects, and their other children, if an interrupted run has left them unfinished."""
         ancestors: dict[Reference, KubernetesObject] = {}
-        waiting = [owner for step in self._steps.values() if _was_deleted(step) for _, owner in step.owners]
+        waiting = [owner for step in self._steps.values() if step.was_deleted for _, owner in step.owners]
         while waiting:
             reference = waiting.pop()
             if reference not in ancestors and reference not in self._steps and (obj := self.stored(reference)):
@@ -597,7 +589,7 @@ class Planner:
             for owner, reference in step.owners
             if (planned := self._steps.get(reference)) is not None
             and planned.is_expected
-            and _was_deleted(planned)
+            and planned.was_deleted
             and not (is_adopted and is_of_kubernetes(reference.group))
         )
         if step.was_missing or step.problem or not step.living:
@@ -704,9 +696,3 @@ class Planner:
             step.action = Action.CONFLICT
         else:
             step.body = without(step.body, (address.field for address in taken))
-
-
-def _was_deleted(step: Step) -> bool:
-    """Whether the object of the source may have been deleted, also if the cluster has another one of its name by now."""
-    uid = text(step.living, "metadata", "uid")
-    return step.was_missing or step.action is Action.DEFER or uid not in ("", text(step.stored, "metadata", "uid"))

@@ -1,10 +1,14 @@
-"""What the source means for an object that a kubelet or Helm has created again. A restore keeps what they have given it."""
+"""What the source means for an object that was created again. A restore keeps what Kubernetes or Helm has given it."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from backstay.kube.compare import MISSING, FieldChange
+from backstay.kube.finalizers import is_terminating
+from backstay.kube.restore.conflicts import is_recreation
+from backstay.kube.restore.service_addresses import changed_addresses, with_assigned_addresses
+from backstay.kube.restore.steps import Step
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
 
@@ -24,6 +28,21 @@ def with_helm_marks(stored: JsonObject, living: JsonObject) -> JsonObject:
         if marks := {name: value for name, value in mapping(living, "metadata", part).items() if name in names}:
             metadata[part] = marks | mapping(metadata, part)
     return {**stored, "metadata": metadata}
+
+
+def keep_assigned_addresses(step: Step, living: JsonObject | None) -> bool:
+    """Give the Service of `step` the addresses that Kubernetes has assigned to its successor. Returns whether that changes it."""
+    if step.identity.group_resource != "services" or not living or is_terminating(living):
+        return False
+    is_patched = step.unpatched is not None and bool(changed_addresses(step.identity, step.unpatched, step.stored))
+    if is_patched or not is_recreation(step.stored, living):
+        return False
+    if (adapted := with_assigned_addresses(step.stored, living)) == step.stored:
+        return False
+    step.with_old_addresses = step.with_old_addresses or step.stored
+    step.stored = adapted
+    step.adaptation = "it was created again, and keeps its new address"
+    return True
 
 
 def is_extended_definition(identity: Identity, fields: Sequence[FieldChange]) -> bool:

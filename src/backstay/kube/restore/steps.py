@@ -222,6 +222,12 @@ class Step:
         self.was_missing, self.is_unseen = is_gone(living), living == {}
 
     @property
+    def was_deleted(self) -> bool:
+        """Whether the object of the source may have been deleted, also if the cluster has another one of its name by now."""
+        uid = text(self.living, "metadata", "uid")
+        return self.was_missing or self.action is Action.DEFER or uid not in ("", text(self.stored, "metadata", "uid"))
+
+    @property
     def is_left_out(self) -> bool:
         """Whether the object stays missing on purpose."""
         return self.action is Action.LEAVE and self.was_missing and not self.is_expected and not self.problem
