@@ -10,6 +10,7 @@ the same target at once, the first one to finish succeeds, and the others get an
     temporary               names for incomplete files
     legacy_cleanup          removes leftovers of older releases
     state_directory         the paths in the state directory of a host
+    notes                   small files that are kept even on a full disk, in `shared_memory`
     os_errors               turns errors of the operating system into declared errors
     unsupported_operations  warns if a file system does not support a step
     room                    grants room to every writer; `etcd_disks` and `eviction` find the limits

@@ -14,9 +14,18 @@ _IN_MEMORY = Path("/tmp")
 
 def scratch_place(environment: Mapping[str, str] = os.environ) -> Path:
     """TMPDIR, or else the system's directory for temporary files. If that is /tmp, returns /var/tmp, which is on a disk."""
-    import tempfile  # most commands create no temporary files
-
-    said = Path(environment.get("TMPDIR") or tempfile.gettempdir())
+    said = Path(environment.get("TMPDIR") or temporary_directory())
     on_disk = machine.scratch_directory()
     is_better = said == _IN_MEMORY and os.access(on_disk, os.W_OK | os.X_OK)
     return on_disk if is_better else said
+
+
+def temporary_directory() -> Path:
+    """The system's directory for temporary files, even if it is full: most commands then go on in memory, or never write there."""
+    import tempfile  # most commands create no temporary files
+
+    try:
+        return Path(tempfile.gettempdir())
+    except FileNotFoundError:  # it has written a test file into each usual directory
+        tempfile.tempdir = os.environ.get("TMPDIR") or str(_IN_MEMORY)
+        return Path(tempfile.tempdir)

@@ -170,9 +170,9 @@ class ClusterDirectory:
         return self.path / "etcd-history"
 
     @property
-    def unsaved_etcd_history(self) -> Path:
-        """An empty file, which dates the last alert about etcd while the disk is full."""
-        return self.path / "etcd-history.unsaved"
+    def outage(self) -> Path:
+        """How many runs in a row have found no member of etcd serving."""
+        return self.path / "outage"
 
     @property
     def inventory(self) -> Path:

@@ -14,7 +14,8 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.alert_receivers import Receiver
-from backstay.durable import LocalDisk, rewrite
+from backstay.durable import LocalDisk
+from backstay.durable.notes import read_note, remove_note, write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.times import moment_text
@@ -39,22 +40,21 @@ def note_undelivered(state: Path, receiver: Receiver, why: str, now: datetime) -
     """Remember that a message did not reach `receiver`."""
     content = json.dumps({"time": now.isoformat(), "why": why})
     try:
-        rewrite(LocalDisk(), _file(state, receiver), content.encode(), mode=0o600)
+        write_note(LocalDisk(), _file(state, receiver), content.encode())
     except (errors.BackstayError, OSError) as problem:
         _log.info("the undelivered alert could not be noted: %s", problem)
 
 
 def note_delivered(state: Path, receiver: Receiver) -> None:
     """Forget an earlier failure, because `receiver` has accepted a message."""
-    with contextlib.suppress(OSError):
-        _file(state, receiver).unlink()
+    remove_note(_file(state, receiver))
 
 
 def read_undelivered(state: Path, receivers: Iterable[Receiver]) -> Iterator[UndeliveredAlert]:
     """The failures of these `receivers`. Those of a receiver that is no longer configured do not count."""
     for receiver in receivers:
         with contextlib.suppress(OSError, ValueError, TypeError, KeyError):
-            stored = json.loads(_file(state, receiver).read_bytes())
+            stored = json.loads(read_note(_file(state, receiver)))
             time = datetime.fromisoformat(stored["time"])
             yield UndeliveredAlert(receiver=str(receiver), time=time, why=stored["why"])
 

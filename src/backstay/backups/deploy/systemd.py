@@ -70,7 +70,9 @@ OOMPolicy=continue
 NoNewPrivileges=true
 # etcd's keys, and the directories of copies and metrics, may belong to another user.
 CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_DAC_READ_SEARCH
-PrivateDevices=true
+# PrivateDevices= would need room in /tmp, and a run must start on a full disk to report it.
+DevicePolicy=closed
+SystemCallFilter=~@raw-io
 ProtectSystem={protection}
 ProtectHome=read-only
 ProtectKernelTunables=true

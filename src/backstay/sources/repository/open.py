@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-import tempfile
 from collections.abc import Callable
 from contextlib import ExitStack
-from pathlib import Path
 
+from backstay.durable.scratch import temporary_directory
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
 from backstay.repository.points.candidates import read_candidates
@@ -47,7 +46,7 @@ def open_state(repository: Repository, chosen: State, close: Callable[[], None] 
         PointView(open_chosen(repository, chosen)),
         chosen.revision,
         location=repository.store.location,
-        spill=Path(tempfile.gettempdir()),
+        spill=temporary_directory(),
         entropy=os.urandom,
         close=close,
     )
