@@ -28,6 +28,13 @@ if {_HAS_SYSTEMD}; then
         seconds=$((seconds + 1))
     done
 fi"""
+NOTE_ENABLED = f"""\
+if {_HAS_SYSTEMD}; then
+    for link in "${{DPKG_ROOT:-}}"/etc/systemd/system/timers.target.wants/backstay@*.timer; do
+        [ ! -L "$link" ] || echo "${{link##*/}}" >> {_PAUSED}
+    done
+fi"""
+"""A removal stops the package's timers, but leaves them enabled. The next installation starts them again."""
 RESUME = f"""\
 if {_HAS_SYSTEMD}; then
     systemctl --no-block try-restart 'backstay-*-archive.service' || true
@@ -49,14 +56,14 @@ def _on(action: str, script: str) -> str:
 
 
 DEB_SCRIPTS = {
-    "preinst": _script(_on("upgrade", PAUSE)),
+    "preinst": _script(_on("upgrade", PAUSE), _on("install", NOTE_ENABLED)),
     "postinst": _script(RELOAD, RESUME),
     "prerm": _script(_on("remove", STOP)),
     "postrm": _script(RELOAD, _on("abort-upgrade", RESUME)),
 }
 RPM_SCRIPTS = "\n".join(
     (
-        *("%pre", f'if [ "$1" -gt 1 ]; then\n{PAUSE}\nfi'),
+        *("%pre", f'if [ "$1" -gt 1 ]; then\n{PAUSE}\nelse\n{NOTE_ENABLED}\nfi'),
         *("%post", RELOAD),
         *("%preun", _on("0", STOP)),
         *("%postun", RELOAD),

@@ -82,3 +82,22 @@ def test_a_host_without_systemd_is_left_alone(root: Path) -> None:
     (root / "run/systemd/system").rmdir()
     run(root, DEB_SCRIPTS["preinst"], "upgrade")
     assert active(root) == TIMERS
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        pytest.param((DEB_SCRIPTS["preinst"], "install"), (DEB_SCRIPTS["postinst"], "configure"), id="deb"),
+        pytest.param((of_rpm("pre"), "1"), (of_rpm("posttrans"), "1"), id="rpm"),
+    ],
+)
+def test_an_installation_after_a_removal_starts_the_enabled_timers(
+    before: tuple[str, str], after: tuple[str, str], root: Path
+) -> None:
+    enabled = root / "etc/systemd/system/timers.target.wants"
+    enabled.mkdir(parents=True)
+    (enabled / TIMERS[1]).symlink_to("/lib/systemd/system/backstay@.timer")
+    (root / "active" / TIMERS[1]).unlink()
+    run(root, *before)
+    run(root, *after)
+    assert active(root) == TIMERS
