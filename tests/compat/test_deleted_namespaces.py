@@ -201,6 +201,17 @@ def test_an_empty_namespace_of_the_same_name_hides_nothing(hosts: TimerHosts, cl
     assert cluster.has(TODAY) and len(hosts.alerts) == 1
 
 
+def test_a_namespace_that_a_person_has_restored_before_the_next_run_sends_no_notice(
+    hosts: TimerHosts, cluster: Namespaces
+) -> None:
+    set_up(hosts, cluster, keeps_changes=True)
+    hosts.timer()
+    cluster.delete("production")
+    hosts.must("kube", "restore", "-n", "production", "--yes")
+    hosts.timer()
+    assert cluster.has(TODAY) and hosts.alerts == []
+
+
 def test_a_namespace_that_was_emptied_first_is_listed_with_its_objects(hosts: TimerHosts, cluster: Namespaces) -> None:
     set_up(hosts, cluster)
     cluster.remove("configmaps/production/")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -12,6 +13,7 @@ import pytest
 from backstay import errors
 from backstay.blobs.local import LocalStore
 from backstay.history.last_backups import LastBackups
+from backstay.text.times import day_text
 from tests.support.backups.both_places import BREAK, NOT_BACK, UNCOMPARED, BothPlaces, Seen, both_places
 
 
@@ -168,6 +170,20 @@ def test_a_recovery_ends_a_break_and_its_rollback_holds_the_backup_again(places:
     places.start_on(None)
     places.night()
     places.expect(BREAK, held=[1, 3])
+
+
+def test_a_second_loss_is_dated_by_the_backup_before_it_and_not_by_that_before_the_first(places: BothPlaces) -> None:
+    places.start_on(None)
+    places.night()
+    places.recover("old")
+    places.night()
+    day = day_text(places.hosts.now(), places.hosts.now())
+    places.recoveries.clear()
+    places.start_on(None)
+    places.night()
+    said = " ".join(places.hosts.type("status").out.split())
+    assert re.findall(r"The backup of (\d+ \w+) [\d: ]+ has the data", said) == [day]
+    assert "cluster-name-shared" not in said
 
 
 def test_a_recovery_on_a_spare_machine_ends_no_break(places: BothPlaces) -> None:

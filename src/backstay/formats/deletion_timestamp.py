@@ -21,6 +21,9 @@ from backstay.formats.mvcc import KeyValue
 _FIELD = "deletionTimestamp"
 _PROTOBUF_PATH = (2, 1, 9)
 _CREATION_PATH = (2, 1, 8)
+_METADATA_PATH = (2, 1)
+_MANAGED = 17
+_MANAGER = 1
 _SECONDS = 1
 
 
@@ -53,6 +56,19 @@ def deletion_time(value: bytes) -> float | None:
     return _timestamp(value, _FIELD, _PROTOBUF_PATH)
 
 
+def field_managers(value: bytes) -> list[str]:
+    """The managers in the managedFields of a stored object; none if it cannot be read."""
+    try:
+        if value.startswith(PROTOBUF_MAGIC):
+            fields = protowire.read_fields(_message_at(value, _METADATA_PATH))
+            entries = [content for number, _, content in fields if number == _MANAGED and isinstance(content, bytes)]
+            return [_first_field(entry, _MANAGER).decode() for entry in entries]
+        document: Any = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
+        return [str(entry["manager"]) for entry in document["metadata"]["managedFields"]]
+    except (FormatError, ValueError, LookupError, TypeError, RecursionError):
+        return []
+
+
 def _timestamp(value: bytes, field: str, path: tuple[int, ...]) -> float | None:
     try:
         if value.startswith(PROTOBUF_MAGIC):
@@ -67,6 +83,10 @@ def _timestamp(value: bytes, field: str, path: tuple[int, ...]) -> float | None:
 def _message_at(value: bytes, path: tuple[int, ...]) -> bytes:
     message = value[len(PROTOBUF_MAGIC) :]
     for wanted in path:
-        found = (content for number, _, content in protowire.read_fields(message) if number == wanted)
-        message = next((content for content in found if isinstance(content, bytes)), b"")
+        message = _first_field(message, wanted)
     return message
+
+
+def _first_field(message: bytes, wanted: int) -> bytes:
+    found = (content for number, _, content in protowire.read_fields(message) if number == wanted)
+    return next((content for content in found if isinstance(content, bytes)), b"")

@@ -34,7 +34,8 @@ def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> B
     if found.broken.kind is BreakKind.REVERTED and _is_left_to_witness(ledger, found, max_key_loss):
         return None
     known = ledger.known_breaks()
-    names = [*_rolled_back(ledger, found, known), *_unreported(ledger, found, found.broken, known)]
+    # The first backup of a hold dates the loss, so it is never one from before an earlier recovery.
+    names = [*_unreported(ledger, found, found.broken, known), *_rolled_back(ledger, found, known)]
     if names:
         ledger.hold(names, found.broken, found)
     return found.broken if names or found.previous not in ledger.accepted() else None

@@ -61,6 +61,14 @@ class Event:
         return f"{self.backup.since:%Y-%m-%dT%H:%M:%SZ}"
 
     @property
+    def last_saved(self) -> datetime:
+        """The time of the last state before the loss that any place has. After a deletion, that of the backup before it."""
+        return max(self._saved_in(kept) for kept in self.kept.values())
+
+    def _saved_in(self, kept: KeptBackup) -> datetime:
+        return self.backup.since if self.backup.is_deletion else kept.saved_until or kept.since
+
+    @property
     def is_over(self) -> bool:
         """Whether enough keys are back for the warning to end."""
         return self.finding.severity is Severity.NOTE
@@ -104,8 +112,16 @@ class Event:
 
     def protection(self, now: datetime) -> str:
         """The sentence that says where the data is."""
-        held = f"The backup of {self._times(now)[0]} has the data, and is protected in {_listed(self.places)}."
-        return f"{held} The changes up to the deletion are saved too." if self.backup.last_state else held
+        saved = self._times(now)[0]
+        if self.last_saved - self.backup.since > _SAME_RUN:
+            newest = (one for one, kept in self.kept.items() if self.last_saved - self._saved_in(kept) <= _SAME_RUN)
+            places = _listed(list(dict.fromkeys(finding.subject for finding in newest)))
+            return f"The last state before that, of {saved}, is saved in {places}."
+        held = f"The backup of {saved} has the data, and is protected in {_listed(self.places)}."
+        if (last := self.backup.last_state) is None:
+            return held
+        when = "" if last.time is None else f", at {_time_text(last.time, now)},"
+        return f"{held} The changes up to the deletion{when} are saved too."
 
     def steps(self, *, with_names: bool = True) -> list[tuple[str, Command]]:
         """The two ways to end the event, each with a label."""
@@ -159,11 +175,15 @@ class Event:
         return "Bring it back", suggest(OWN, "backstay kube restore {} {}{}", source, selection, at)
 
     def _times(self, now: datetime) -> list[str]:
-        times = self.backup.since, self.backup.until
+        times = self.last_saved, max(self.backup.until, self.last_saved)
         is_short = times[1] - times[0] < timedelta(minutes=1)
         if all(time.date() == now.date() for time in times):
             return [time.strftime("%H:%M:%S" if is_short else "%H:%M") for time in times]
         return [moment_text(time, now, seconds=is_short) for time in times]
+
+
+def _time_text(time: datetime, now: datetime) -> str:
+    return f"{time:%H:%M}" if time.date() == now.date() else moment_text(time, now)
 
 
 def find_events(findings: Iterable[Finding]) -> list[Event]:

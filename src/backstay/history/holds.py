@@ -45,6 +45,8 @@ class LastState(NamedTuple):
     is_plain: bool
     is_found_by_name: bool
     """Whether `kube restore` finds it without --at, as it does for one namespace that is still gone."""
+    time: datetime | None = None
+    """When the deletion began, if etcd's history has told that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,6 +70,8 @@ class KeptBackup:
     """The numbers of users' keys before and after the loss, if they are known."""
     last_state: LastState | None = None
     """A later state than this backup, if this host knows that one was saved."""
+    saved_until: datetime | None = None
+    """If etcd has left this history: the time of its last state in this place, in a later backup or in the archive."""
 
     @property
     def is_deletion(self) -> bool:

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import datetime
 
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
+from backstay.formats.comparison import Outcome
 from backstay.formats.deletion import Deletion
 from backstay.history.holds import HISTORY_BREAK, KeptBackup, OpenHold, hold_finding, warnings_among
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
+from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import first_held_point, has_most_keys_back, open_breaks
@@ -65,11 +68,14 @@ def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDele
     deletion = next((found for found in known if found and found.is_reported), None)
     counts: list[int] = []
     is_shared = False
+    saved_until = None
     with suppress(errors.BackstayError):  # the warning matters more than its details
         if hold.is_for_deletion:
             is_shared = any(other.cluster != point.cluster for other in read_catalogue(repository).points)
             entries = (entry for entry in read_recent(repository, point.cluster, point.time) if entry.time <= hold.time)
             counts = [entry.keys for entry in entries if entry.keys is not None]
+        else:
+            saved_until = _end_of_history(repository, hold, point)
     return KeptBackup(
         name=point.id,
         source=f"{name}@{point.id}",
@@ -80,4 +86,24 @@ def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDele
         cluster_to_name=point.cluster if is_shared else "",
         deletion=deletion,
         counts=(max(counts), min(counts)) if len(set(counts)) > 1 else (),
+        saved_until=saved_until,
     )
+
+
+def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datetime:
+    """The time of the last state that continues the `held` backup. Needs no key. Raises the errors of the storage."""
+    from backstay.repository.archive.timeline import Timeline  # slow to import, and needed only after a loss
+
+    points = []
+    for point in read_catalogue(repository).points:
+        if point.lineage != held.lineage or point.time > hold.time:
+            continue
+        continues = point.comparison is not None and point.comparison.outcome is Outcome.CONTINUES
+        if point.sequence > held.sequence and not continues:  # it may be from after the loss
+            break
+        points.append(point)
+    archived = Timeline(repository, points).archive_end().time if points else None
+    times = [held.time, *(point.time for point in points)]
+    if archived is not None and archived <= hold.time:
+        times.append(archived)
+    return max(times)

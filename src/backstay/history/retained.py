@@ -87,11 +87,14 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
     waiting = uncompared_points(repository, catalogue)
     held = _points_of(hold for hold in _break_holds(repository) if hold.release is None)
     passed: set[str] = set()
+    begun_anew: set[tuple[str, str]] = set()  # the first backup of one host says nothing about another host
     found = {}
     for point in reversed(catalogue.points):
-        if point.id in waiting and point.id not in held and point.cluster in passed:
-            writer = repository.trust.writer(point.writer)
-            host = point.writer if writer is None else writer.label
+        writer = repository.trust.writer(point.writer)
+        host = point.writer if writer is None else writer.label
+        is_gone = point.comparison is None or is_revoked(repository, point.writer)
+        has_begun_anew = any(cluster == point.cluster and (is_gone or host == other) for cluster, other in begun_anew)
+        if point.id in waiting and point.id not in held and (point.cluster in passed or has_begun_anew):
             why = f"its host, {host}, has made none since, or has lost its state"
             if point.comparison is None:
                 why = "it was imported, or made by an earlier release"
@@ -100,8 +103,10 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
                 f"compared with it: {why}"
             )
         comparison = point.comparison
-        if point.id not in waiting or comparison is None or comparison.outcome is Outcome.NOT_COMPARED:
+        if point.id not in waiting or comparison is None:
             passed.add(point.cluster)
+        elif comparison.outcome is Outcome.NOT_COMPARED:
+            begun_anew.add((point.cluster, host))
     return dict(reversed(found.items()))
 
 

@@ -6,8 +6,6 @@ STATE/kube-restore/etcd-<time>.db.age
 
 from __future__ import annotations
 
-import os
-import stat
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -15,8 +13,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+from backstay.durable.shared_memory import private_directory
 from backstay.durable.state_directory import KUBE_RESTORE
-from backstay.runtime import machine
 from backstay.snapshot.opened import Unpacking
 
 _KEPT_FOR = timedelta(days=7)
@@ -49,12 +47,11 @@ def modification_time(file: Path) -> datetime:
 
 
 def _identities() -> Sequence[Any]:
-    """The key of this user, unless the host has restarted. Everybody may write to /dev/shm, so the directory is checked."""
+    """The key of this user, unless the host has restarted."""
     from backstay.crypto.identity_files import read_age_identities
 
-    file = machine.shared_memory() / f"backstay-{os.geteuid()}" / "history.key"
-    with suppress(OSError):
-        found = file.parent.lstat()
-        if (found.st_uid, found.st_mode & ~stat.S_ISGID) == (os.geteuid(), stat.S_IFDIR | 0o700):
+    if (directory := private_directory()) is not None:
+        file = directory / "history.key"
+        with suppress(OSError):
             return read_age_identities([(str(file), file.read_text(encoding="ascii"))])
     return ()

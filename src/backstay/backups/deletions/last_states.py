@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from backstay.backups.deletions.log import MANY_KEYS, Deletion
+from backstay.backups.deletions.log import MANY_KEYS, Deletion, as_time
 from backstay.errors.findings import Finding
 from backstay.history.events import Event, find_events
 from backstay.history.holds import LastState, LossFinding
@@ -44,4 +44,5 @@ def _last_state(first: Deletion, event: Event, deletions: Sequence[Deletion]) ->
         at=first.state or str(first.revision),
         is_plain=first.saved.is_file,
         is_found_by_name=is_gone_once and event.namespaces == [first.name] and not first.saved.is_file,
+        time=None if first.time is None else as_time(first.began_by),
     )

@@ -67,6 +67,8 @@ class Deletion:
     was_emptied: bool = False
     """Whether its objects had gone first, as by `helm uninstall`. Then `contents` are those of the last backup."""
     exists_again: bool = False
+    is_by_restore: bool = False
+    """Whether `kube restore` has created it again, and no controller."""
     restored: int | None = None
     """The revision at which this host, which has saved it, first saw all of it again."""
     needs_backup: bool = False
@@ -140,6 +142,8 @@ class Deletion:
     @property
     def deserves_notice(self) -> bool:
         """Objects that a controller has created again are new ones: their volumes and databases may be empty."""
+        if self.is_by_restore and self.is_back:
+            return False
         took_objects = self.contents is None or self.contents.objects > 1
         is_news = took_objects or (self.is_namespace and not self.is_back)
         return is_news and self.was_backed_up and self.age >= ESTABLISHED

@@ -30,7 +30,7 @@ from backstay.backups.deletions.log import MANY_KEYS, Deletion, DeletionLog, Fal
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.etcd.client import Client
-from backstay.formats.deletion_timestamp import deletion_time, is_terminating
+from backstay.formats.deletion_timestamp import deletion_time, field_managers, is_terminating
 from backstay.formats.mvcc import Record
 from backstay.history.fingerprint import KeyTable, key_hash
 from backstay.history.last_backups import LastBackup, all_last_backups, last_regular
@@ -258,6 +258,8 @@ def _followed(client: Client, deletion: Deletion, inventory: Inventory, changes:
         return deletion
     was_compared = deletion.exists_again
     deletion = replace(deletion, exists_again=inventory.has_whole(deletion.key))
+    if deletion.exists_again and not was_compared:
+        deletion = replace(deletion, is_by_restore=_is_by_restore(client, deletion.key, inventory.items[deletion.key]))
     if deletion.exists_again and deletion.contents is not None:
         if was_compared and changes is not None:
             contents = deletion.contents.without({key_hash(change.key) for change in changes if change.version == 1})
@@ -269,6 +271,15 @@ def _followed(client: Client, deletion: Deletion, inventory: Inventory, changes:
         # The newest backup lacks these objects, and may have begun the warning about a mass deletion.
         return replace(deletion, restored=inventory.revision, needs_backup=True, is_compacted=False, attempts=0)
     return deletion
+
+
+def _is_by_restore(client: Client, key: str, item: Item) -> bool:
+    """Whether the first version of an object has a field manager of `kube restore`. Later ones have the earlier managers back."""
+    try:
+        first = client.kv.range(key.encode(), revision=item.create_revision).items
+    except errors.RevisionCompacted:
+        return False
+    return any(manager.startswith("backstay") for found in first for manager in field_managers(found.value))
 
 
 def _is_news(inventory: Inventory, stored: Inventory | None) -> bool:

@@ -13,6 +13,7 @@ from datetime import timedelta
 
 from backstay import errors
 from backstay.errors.findings import Severity, declare
+from backstay.formats.comparison import Outcome
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
@@ -48,7 +49,9 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
         if not cluster:
             continue
         revision = facts_of(repository, point).revision
-        was_emptied = revision == 1 or revision < revisions.get(cluster, 0)
+        was_emptied = (
+            revision == 1 or revision < revisions.get(cluster, 0) or _is_loss(point, source, sources.get(last))
+        )
         revisions[cluster] = revision
         if cluster in sources and cluster != last and not was_emptied:
             return " and ".join(
@@ -56,6 +59,12 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
             )
         sources[cluster], last = source, cluster
     return ""
+
+
+def _is_loss(point: Manifest, source: Mapping[str, str], before: Mapping[str, str] | None) -> bool:
+    """Whether the host of `point` has found a break at the same endpoint. A second loss brings the id of the first one back."""
+    has_break = point.comparison is not None and point.comparison.outcome is Outcome.BREAK
+    return has_break and before is not None and before.get("endpoint") == source.get("endpoint")
 
 
 def name_conflicts(repository: Repository, points: Sequence[Manifest]) -> Mapping[str, str]:
