@@ -113,3 +113,16 @@ def test_on_a_terminal_a_host_can_warn_and_gets_the_credentials_that_were_saved_
     VariablesFile(laptop.home, "etcd").extend({"BACKSTAY_SMTP_USER": "ops"}, SilentReporter())
     assert "stays as it is" in laptop.on_a_terminal(*DEPLOY)
     assert VariablesFile(tmp_path / "cp1", "etcd").read() == {"BACKSTAY_SMTP_USER": "ops"}
+
+
+def test_status_asks_each_host_and_tells_a_new_one_how_to_get_its_timer(laptop: Laptop, tmp_path: Path) -> None:
+    laptop.json(*DEPLOY)
+    well = laptop.run("status")
+    assert (well.returncode, well.stdout[:3]) == (0, "OK:")
+    shutil.rmtree(tmp_path / "cp2")
+    (tmp_path / "cp2").mkdir()
+    hosts = laptop.json("status", status=3)
+    assert [(host["host"], len(host["clusters"])) for host in hosts] == [("cp1", 1), ("cp2", 0)]
+    assert "backstay deploy systemd --hosts cp1,cp2 --start" in laptop.run("status").stdout
+    laptop.json(*DEPLOY)
+    assert laptop.run("status").returncode == 0

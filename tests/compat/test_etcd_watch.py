@@ -13,6 +13,7 @@ from unittest import mock
 import pytest
 
 from backstay import errors
+from backstay.durable import Disk, rewrite
 from backstay.host import LocalHost
 from backstay.recover.peers import accepts
 from tests.support.backups.protected_host import ProtectedHost
@@ -84,12 +85,12 @@ def test_neither_a_defect_of_the_watch_nor_its_unsent_alert_fails_the_run(host: 
 
 
 def test_a_full_state_directory_does_not_repeat_the_alert_with_each_run(host: ProtectedHost) -> None:
-    full = mock.Mock(side_effect=errors.UNEXPECTED.error("no space left on device"))
-    with (
-        with_little_room(),
-        mock.patch("backstay.daemon.etcd_watch.rewrite", full),
-        mock.patch("backstay.backups.agent.alerts.rewrite", full),
-    ):
+    def refuse_state(disk: Disk, path: Path, data: bytes, *, mode: int) -> None:
+        if path.is_relative_to(host.place / "state"):
+            raise errors.TARGET_FULL.error("no space left on device")
+        rewrite(disk, path, data, mode=mode)
+
+    with with_little_room(), mock.patch("backstay.durable.notes.rewrite", refuse_state):
         assert ["[disk-low]" in alerts_of_run(host) for _ in range(2)] == [True, False]
 
 

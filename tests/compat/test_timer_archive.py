@@ -66,7 +66,8 @@ class Day:
         return json.loads(self.hosts.must(*words, "-o", "json", host=host))
 
     def at_risk(self) -> timedelta:
-        return timedelta(seconds=self.json("status")[0]["rpo"]["now_seconds"])
+        (status,) = json.loads(self.hosts.type("status", "-o", "json").out)
+        return timedelta(seconds=status["rpo"]["now_seconds"])
 
     def require_newest_state(self, *options: object, host: str = "cp1") -> None:
         """A restore has every key of etcd, with its value and its revisions."""
@@ -109,6 +110,7 @@ def test_each_run_stores_one_batch_and_a_run_without_changes_none(day: Day) -> N
 
     day.batches()[-1].unlink()
     assert day.at_risk() > timedelta(hours=3)
+    assert day.hosts.type("status").status == 3
 
 
 def test_a_run_asks_a_bucket_little_and_a_run_without_changes_nothing(day: Day) -> None:
@@ -214,17 +216,19 @@ def test_after_a_long_reboot_one_extra_backup_restarts_the_archive(day: Day) -> 
     assert "Paused" not in day.hosts.must("status") and not day.hosts.alerts
 
 
-def test_a_script_that_keeps_compacting_costs_six_snapshots_a_day_and_no_alert(day: Day) -> None:
+def test_a_script_that_keeps_compacting_costs_few_snapshots_a_day_and_is_told(day: Day) -> None:
     day.set_up(THREE[:2])
     for _ in range(23):
         day.hosts.wait(hours=1)
         day.compact(day.change())
         day.hosts.timer("cp1")
         day.hosts.timer("cp2")
-    assert len(day.hosts.backups(extra=True)) == 6
-    assert "no changes are saved in near: etcd has compacted" in day.hosts.must("status")
+    assert len(day.hosts.backups(extra=True)) == 8
+    status = day.hosts.type("status")
+    assert status.status == 3
+    assert "etcd has compacted" in status.out
     assert day.at_risk() > timedelta(hours=1)
-    assert not day.hosts.alerts
+    assert [alert["text"].partition("\n")[0] for alert in day.hosts.alerts] == ["The changes of etcd are not saved"]
 
 
 def test_a_share_that_is_away_between_two_backups_pages_nobody(day: Day) -> None:

@@ -6,6 +6,7 @@ import os
 import signal
 from functools import partial
 
+from backstay.cli.commands import status_hosts
 from backstay.cli.invocation import Invocation
 from backstay.durable.pacing import full_speed
 from backstay.errors.known_values import Shell, typed_in
@@ -18,7 +19,8 @@ from backstay.runtime.machine import SYSTEM_STATE
 from backstay.runtime.sudo_path import programs_hidden_from_sudo
 
 FUNCTIONS = (
-    *(diagnosis.examine_host, repairs.plan_repair, repairs.make_repair),
+    *(diagnosis.has_setup, diagnosis.examine_host, status_hosts.read_status),
+    *(repairs.plan_repair, repairs.make_repair),
     *(volume.enter_pod, volume.append_to_upload, selinux.read_label),
     deployment.read_setup,
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),

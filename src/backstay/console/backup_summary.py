@@ -98,7 +98,8 @@ def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now:
     if status is not None and status.retired is not None:
         return Headline(f"The cluster was {retirement_text(status.retired, now)}", next(reversed(backups), None))
     if not backups:
-        is_unread = COPY_UNREACHABLE.code in codes and NOTHING_SAVED.code not in codes
+        is_elsewhere = status is not None and any(copy.is_elsewhere for copy in status.copies)
+        is_unread = (is_elsewhere or COPY_UNREACHABLE.code in codes) and NOTHING_SAVED.code not in codes
         return Headline("The backups cannot be read" if is_unread else "There is no backup", code=NOTHING_SAVED.code)
     newest, failed = backups[-1], failed_ids(status)
     if newest.id in failed:

@@ -21,6 +21,7 @@ from backstay.backups.agent.metrics import (
     exposition,
     trouble_samples,
 )
+from backstay.backups.agent.outage import count_run
 from backstay.backups.agent.own_maintenance import expecting_drills, is_due, maintain_own, maintain_without_drills
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
@@ -43,10 +44,12 @@ from backstay.daemon.options import RunOptions, RunResult
 from backstay.daemon.verdict import RunVerdict
 from backstay.durable.room import MOVE_SCRATCH
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.policy.schedule import Why
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.deletions import look_at_etcd
 from backstay.resolve.destinations import ConfiguredCopy
+from backstay.resolve.etcd_answer import EtcdAnswer, ask_etcd
 from backstay.resolve.manual_etcd import configuration_in_use, remember_start
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.running_history import has_other_history
@@ -58,6 +61,7 @@ if TYPE_CHECKING:
     from backstay.backups.restore.restore import RestoredPoint
 
 _RESTART_TAKES = timedelta(minutes=5)
+_BETWEEN_RETESTS = timedelta(hours=1)
 
 
 class AgentRun(BaseRun):
@@ -137,6 +141,8 @@ class AgentRun(BaseRun):
         at_once = self._options.is_manual or self._journal.is_requested
         drilled = expecting_drills(self._promise, self._cluster.places, before, self._clock.now(), at_once=at_once)
         report = self._agent(self._turns, drilled).run(before, at_once=at_once)
+        if Why.ALERT in report.due.values():
+            report = replace(report, memory=replace(report.memory, last_retest=report.started))
         self._save_memory(report.memory, before)
         self._journal.clear_request()
         return report
@@ -185,7 +191,8 @@ class AgentRun(BaseRun):
         """Reach the verdict that `status` shows, and tell the troubles that no other alert covers."""
         self._journal.end_attempt(self.role)  # the work is done and reported, even if the run is killed now
         ask_other_hosts = functools.partial(self._read_heartbeats, self._cluster.places)
-        renew = functools.partial(self._verdict.renew, report, self._wiring, self._clock.now(), ask_other_hosts)
+        now = self._clock.now()
+        renew = functools.partial(self._verdict.renew, report, self._etcd_answer, self._wiring, now, ask_other_hosts)
         with self._as_warning("the state of the backups could not be checked: "):
             if problem := outcome(renew):
                 raise problem
@@ -193,7 +200,7 @@ class AgentRun(BaseRun):
     def keep_archives(self, archives: Archives | None) -> None:
         """Start the `archives` of a service, and tell if the archive has stopped, whichever process keeps it."""
         if not self._promise.has_archive:
-            self._alerts.end_archive_troubles()
+            self._alerts.end_archive_troubles(keeps_changes=self._promise.changes_kept is not None)
             return
         name = self._cluster.name
         copies = _repositories(self._copies)
@@ -207,22 +214,23 @@ class AgentRun(BaseRun):
         return RunResult(report=report, role=self.role, restored=self._restored, status=self._status_of(report))
 
     def watch_etcd(self) -> None:
-        """Look at the health of etcd, if it is time. This never asks for a password."""
+        """Look at the health of etcd, if it is time, or if etcd has not answered. This never asks for a password."""
         if self._options.is_backup:
             return
         begun = self._clock.monotonic()
         root = host_root(self._access.environment)
         watch = EtcdWatch(
             cluster=self._cluster,
-            reach=lambda: reach(password_required(self._connection()), root=root).options,
+            reach=self._reach_unattended,
             state=self._state,
             root=root,
             alerts=Alerts(self._configuration, self._cluster.name, self._access, self._reporter),
             clock=self._clock,
         )
         watch.keep(
+            self._etcd_answer,
             at_once=self._options.is_manual,
-            is_outage_told=bool(self._memory.source_problem),
+            is_outage_told=self._has_told_outage(),
             last_backup=self._memory.newest_backup,
         )
         self.watch_seconds = self._clock.monotonic() - begun
@@ -237,6 +245,30 @@ class AgentRun(BaseRun):
         # The gateway must keep the time of a last backup that this run does not know.
         known = sum(sample.metric is LAST_SUCCESS for sample in measured)
         self._push_metrics(measured, replaces_group=known == len(self._cluster.places))
+
+    @functools.cached_property
+    def _etcd_answer(self) -> EtcdAnswer:
+        """What etcd answers after the work of this run. It counts once."""
+        answer = self._ask_etcd()
+        return answer._replace(failed_runs=count_run(self._state, self._cluster.name, is_outage=answer.is_outage))
+
+    def _ask_etcd(self) -> EtcdAnswer:
+        return ask_etcd(self._cluster, self._state, self._reach_unattended)
+
+    def _reach_unattended(self) -> ConnectionOptions:
+        return reach(password_required(self._connection()), root=host_root(self._access.environment)).options
+
+    def _has_told_outage(self) -> bool:
+        """Whether the last backup has failed because of etcd, so that its alert has the error."""
+        kind = errors.catalogue().get(self._memory.source_problem)
+        return kind is not None and kind.exit_status is errors.ENDPOINT_UNREACHABLE.exit_status
+
+    def _needs_retest(self) -> bool:
+        """Whether to make a backup for the end of an alert. A fault that follows each backup must not load etcd."""
+        last = self._memory.last_retest
+        if not self._alerts.has_failed_run or (last is not None and abs(self._clock.now() - last) < _BETWEEN_RETESTS):
+            return False
+        return self._ask_etcd().serves_here
 
     def _look(self) -> None:
         if self._cluster.notice_deletions:
@@ -351,6 +383,7 @@ class AgentRun(BaseRun):
                 copy.name for copy in self._copies if copy.name in names and has_better_files(copy.settings)
             ],
             has_other_history=has_other_history(self._state, self._cluster.name, self._connect),
+            has_open_alert=self._needs_retest(),
         )
 
     def _connection(self) -> ConnectionSettings:
@@ -398,7 +431,10 @@ class AgentRun(BaseRun):
     def _missed_since(self, now: datetime) -> datetime | None:
         """The time of the previous backup, if it is so old that at least one later backup was missed."""
         last = self._previous_backup
-        return last if last is not None and now - last > self._promise.rpo + self._promise.interval / 2 else None
+        allowed = self._promise.rpo + self._promise.interval / 2
+        if self._verdict.earlier_rpo - self._promise.rpo >= timedelta(seconds=1):  # the promise of that time counts
+            allowed = self._verdict.earlier_rpo * 1.5
+        return last if last is not None and now - last > allowed else None
 
 
 def _repositories(copies: Iterable[ConfiguredCopy]) -> list[RepositoryCopy]:

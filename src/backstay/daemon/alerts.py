@@ -40,7 +40,7 @@ from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Trouble
 from backstay.backups.agent.scheduler import AgentReport
-from backstay.backups.agent.status_findings import RUN_KILLED, UNIT_FAILED
+from backstay.backups.agent.status_findings import CHANGES_UNSAVED, RUN_KILLED, UNIT_FAILED
 from backstay.backups.agent.undelivered_alerts import note_delivered, note_undelivered
 from backstay.backups.archive.status_files import present_problems
 from backstay.config.model import Configuration
@@ -62,8 +62,6 @@ _HOST_SETTING = re.compile(
     rf"^\s*(alert|state_dir)\s*=[ \t]*(\[(?:{_STRING_OR_COMMENT}|[\s,])*|[^\r\n]*)", re.MULTILINE
 )
 """A setting of the host in backstay.toml, and its value: the rest of the line, or a list up to its end or a mistake."""
-_OF_START = frozenset((UNIT_FAILED.code, errors.CONFIGURATION_INVALID.code))
-"""These troubles are over as soon as a run starts."""
 
 
 def chosen_receivers(configuration: Configuration, environment: Mapping[str, str]) -> tuple[Receiver, ...]:
@@ -189,6 +187,12 @@ class Alerts:
         """Whether the last run has reported a failure itself."""
         return bool(set(self._present_codes(self._of_errors)) - {UNIT_FAILED.code})
 
+    @property
+    def has_failed_run(self) -> bool:
+        """Whether a whole run has failed, and no backup has followed."""
+        alarm = self._alarm(BACKUPS)
+        return alarm is not None and any(not problem.copy for problem in alarm.last.present.problems)
+
     def tell_error(self, problem: errors.BackstayError) -> None:
         """Tell that an error has ended the run."""
         self.tell(self._of_errors, troubles.of_error(problem))
@@ -196,11 +200,7 @@ class Alerts:
     def tell_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
         """Tell whether the backups were made. `missed_since` is the time of the backup before, if that is older than the RPO."""
         self.tell(BREAKS, troubles.of_breaks(report))
-        trouble = troubles.of_backups(report)
-        has_failures = any(report.memory.of(name).problem for name in report.copies)
-        if trouble is None and not has_failures and not _OF_START.isdisjoint(self._present_codes(BACKUPS)):
-            trouble = Trouble()
-        is_told = self.tell(BACKUPS, trouble)
+        is_told = self.tell(BACKUPS, troubles.of_backups(report))
         if missed_since is not None and report.has_saved and not is_told:
             # Nobody was told, so no run has failed: none was started.
             text = (
@@ -242,12 +242,14 @@ class Alerts:
             is_due = checked is None or not checked <= now < checked + STALLED_ARCHIVE.patience
             self.tell(STALLED_ARCHIVE, look() if is_due else None)
 
-    def end_archive_troubles(self) -> None:
-        """End the troubles of an archive that backstay.toml no longer asks for."""
+    def end_archive_troubles(self, *, keeps_changes: bool) -> None:
+        """End the troubles of an archive that backstay.toml no longer asks for. If the timer `keeps_changes`, its own stays."""
         if present_problems(self._state, self._cluster, SystemClock().now()):
             return  # somebody runs `backstay archive` all the same
         for topic in (ARCHIVE, STALLED_ARCHIVE):
-            self.tell(topic, Trouble() if self._present_codes(topic) else None)
+            codes = self._present_codes(topic)
+            is_of_timer = keeps_changes and CHANGES_UNSAVED.code in codes
+            self.tell(topic, Trouble(is_switched_off=True) if codes and not is_of_timer else None)
 
     def open_topics(self) -> list[Topic]:
         """The topics with a trouble on this host, or with an alert from another one."""

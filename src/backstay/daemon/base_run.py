@@ -35,6 +35,7 @@ from backstay.daemon.alerts import Alerts
 from backstay.daemon.options import RunOptions
 from backstay.daemon.signing_keys import signing_keys
 from backstay.durable import LocalDisk
+from backstay.durable.scratch import scratch_place, temporary_directory
 from backstay.errors import ExitStatus
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.resolve.etcd_program import etcd_for_drills
@@ -44,9 +45,6 @@ from backstay.resolve.repository_names import named_cluster
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.signals import Terminated
 from backstay.telemetry import Reporter
-
-_FIRST_OF_SYSTEMD = 200
-"""From this exit status on, systemd could not start the program (systemd.exec(5))."""
 
 
 class BaseRun(ABC):
@@ -78,9 +76,10 @@ class BaseRun(ABC):
         try:
             with self._alerts.guarding():
                 yield
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.RUN_AT_WORK:
-                self._finish_failed_run()
+        except errors.RunAtWork:
+            raise
+        except Exception:  # a defect too must leave the look at etcd, which may explain it
+            self._finish_failed_run()
             raise
 
     @contextmanager
@@ -105,19 +104,22 @@ class BaseRun(ABC):
 
     def report_failed_unit(self) -> ExitStatus:
         """Send the alert about a failed unit, unless its run has sent one. Variables describe the failure."""
-        result = self._access.environment.get("SERVICE_RESULT", "unknown")
-        status = self._access.environment.get("EXIT_STATUS", "")
-        if result == "success":  # the next run has begun, and reports a killed one itself
-            return ExitStatus.OK
-        if result == "exit-code" and status.isdecimal() and ExitStatus.USAGE <= int(status) < _FIRST_OF_SYSTEMD:
+        from backstay.daemon.failed_unit import UnitResult, explain_failure
+        from backstay.host import LocalHost
+
+        result = UnitResult.of(self._access.environment)
+        if result.needs_no_alert:
             return ExitStatus.OK
         with self._lock():
-            has_crashed = status == "1" and self._alerts.has_sent_error
+            has_crashed = result.status == "1" and self._alerts.has_sent_error
             if not self._alerts.tell_killed_run(self._journal.unfinished_attempt(self.role)) and not has_crashed:
-                self._alerts.tell_failed_unit(
-                    f"the unit has failed with the result `{result}`, status {status or 'unknown'}"
-                )
-        self.publish_metrics()
+                directories = (self._state, temporary_directory(), scratch_place(self._access.environment))
+                host = LocalHost(self._access.root)
+                self._alerts.tell_failed_unit(explain_failure(result, self._cluster.name, directories, host))
+        if has_crashed:  # that run has looked at etcd
+            self.publish_metrics()
+        else:
+            self._finish_failed_run()
         return self._alerts.status
 
     def exit_status(self, report: AgentReport | MaintenanceReport) -> ExitStatus:

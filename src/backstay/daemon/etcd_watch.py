@@ -1,4 +1,4 @@
-"""Looks at etcd after the backups of a run, about every five minutes, and sends the alert that is due.
+"""Looks at etcd after the backups of a run, and sends the alert that is due: every five minutes, and whenever etcd does not serve.
 
 It holds no lock, has a deadline, and raises nothing, so that no backup waits for it or fails because of it.
 """
@@ -11,18 +11,21 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.alerts import ETCD, read_etcd_health
-from backstay.backups.agent.etcd_health import EtcdHealth
+from backstay.backups.agent.etcd_health import ABSENCES, UNREACHABLE, EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
-from backstay.durable import LocalDisk, rewrite
+from backstay.durable import LocalDisk
+from backstay.durable.notes import write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, catalogue
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.resolve.etcd_answer import EtcdAnswer
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import ThreadedWorkers
 
@@ -34,8 +37,6 @@ SHORT_INTERVAL = timedelta(seconds=45)
 DEADLINE_SECONDS = 30.0
 HASHES_SHOW = (timedelta(minutes=10), timedelta(minutes=20))
 """After a backup, Kubernetes takes up to 10 minutes to compact its newest write, and 5 more until the hashes can be compared."""
-
-_UNSAVED_SECONDS = 3600
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,31 +50,39 @@ class EtcdWatch:
     alerts: Alerts
     clock: Clock
 
-    def keep(self, *, at_once: bool, is_outage_told: bool, last_backup: datetime | None) -> None:
-        """Look if it is time. `is_outage_told`: a failed backup has already said that etcd cannot be read."""
+    def keep(self, answer: EtcdAnswer, *, at_once: bool, is_outage_told: bool, last_backup: datetime | None) -> None:
+        """Look if it is time, or if etcd's `answer` to this run is news.
+
+        `is_outage_told`: a failed backup has already said that etcd cannot be read.
+        """
         last = read_etcd_health(self.state, self.cluster.name)
+        had_outage = last is not None and last.has_outage
         told = last.problems if last is not None else ()
-        is_in_trouble = last is not None and (bool(told) or last.has_outage)
-        has_compared_members = StateDirectory(self.state).hashes.exists()
-        backup_age = self.clock.now() - last_backup if last_backup is not None and has_compared_members else None
-        interval = interval_of_looks(is_in_trouble=is_in_trouble, backup_age=backup_age)
         if not self.cluster.watch:
-            self.alerts.tell(ETCD, Trouble() if told else None)
-        elif at_once or last is None or not timedelta() <= self.clock.now() - last.checked < interval:
-            (found,) = (
-                ThreadedWorkers().work({"watch": lambda: self._look(told, is_outage_told)}, DEADLINE_SECONDS).values()
-            )
+            silence = () if answer.serves_here else (_silence(answer),)
+            trouble = Trouble(pending=silence, is_switched_off=True)
+            self.alerts.tell(ETCD, trouble if told or silence or had_outage else None)
+        elif at_once or had_outage or not answer.is_sound or self._is_time(last, last_backup):
+            look = partial(self._look, told, answer, is_outage_told)
+            (found,) = ThreadedWorkers().work({"watch": look}, DEADLINE_SECONDS).values()
             if isinstance(found, errors.BackstayError):
                 _log.info("etcd could not be examined: %s", found)
-                self.alerts.tell(ETCD, _after_failed_look(found, last))
-            elif found is not None:
-                self.alerts.tell(ETCD, found)
+                found = _after_failed_look(found, last)
+            self.alerts.tell(ETCD, with_answer(found, answer, told, is_outage_told=is_outage_told))
 
-    def _look(self, told: tuple[Problem, ...], is_outage_told: bool) -> Trouble | None:
+    def _is_time(self, last: EtcdHealth | None, last_backup: datetime | None) -> bool:
+        if last is None:
+            return True
+        has_compared_members = StateDirectory(self.state).hashes.exists()
+        backup_age = self.clock.now() - last_backup if last_backup is not None and has_compared_members else None
+        interval = interval_of_looks(is_in_trouble=bool(last.problems), backup_age=backup_age)
+        return not timedelta() <= self.clock.now() - last.checked < interval
+
+    def _look(self, told: tuple[Problem, ...], answer: EtcdAnswer, is_outage_told: bool) -> Trouble:
         # Most runs have nothing to do, and doctor is slow to import.
-        from backstay.doctor.probes.watch import compare_members, gather_for_watch
+        from backstay.doctor.accepted_warnings import acceptable
+        from backstay.doctor.probes.watch import compare_members, gather_for_watch, last_words
         from backstay.doctor.subjects.process import CREDENTIALS_REFUSED
-        from backstay.doctor.subjects.quorum import MEMBER_UNREACHABLE
         from backstay.doctor.vitals.history import read_history
         from backstay.doctor.watch import judge
         from backstay.host import LocalHost
@@ -81,28 +90,47 @@ class EtcdWatch:
 
         paths = StateDirectory(self.state).cluster(self.cluster.name)
         history = read_history(paths.etcd_history)
-        facts = gather_for_watch(self.reach(), history.samples, LocalHost(self.root), self.clock)
+        host = LocalHost(self.root)
+        facts = gather_for_watch(self.reach(), history.samples, host, self.clock)
         hashes = compare_members(facts, self.state, self.clock)
         outcome = judge(replace(facts, accepted_codes=self.cluster.accept_warnings), history, hashes)
-        try:
-            rewrite(LocalDisk(), paths.etcd_history, json.dumps(to_json(outcome.history)).encode(), mode=0o600)
-        except errors.BackstayError:
-            if not self._take_hourly_turn(paths.unsaved_etcd_history):
-                return None
-        of_outage = {MEMBER_UNREACHABLE.code, CREDENTIALS_REFUSED.code}
+        with contextlib.suppress(errors.BackstayError):
+            write_note(LocalDisk(), paths.etcd_history, json.dumps(to_json(outcome.history)).encode())
+        words = "" if answer.serves_here else last_words(facts, host)
+        of_outage = {UNREACHABLE, CREDENTIALS_REFUSED.code}
         left_out = of_outage - {problem.code for problem in told} if is_outage_told else set()
-        due = (problem for problem in _problems_of(outcome.findings) if problem.code not in left_out)
-        trouble = Trouble.of((*due, *(problem for problem in told if problem.code in outcome.undecided)))
-        seen = _problems_of((*outcome.findings, *outcome.pending))
-        return replace(trouble, pending=tuple(problem for problem in seen if problem.code not in trouble.codes))
+        seen = list(_problems_of((*outcome.findings, *outcome.pending), words))
+        due = {finding.code for finding in outcome.findings} - left_out
+        kept = {problem.code for problem in told} & outcome.undecided
+        present = {problem.code: problem for problem in (*told, *seen)}
+        trouble = Trouble.of(present[code] for code in due | kept)
+        return replace(
+            trouble,
+            pending=tuple(problem for problem in seen if problem.code not in trouble.codes),
+            is_switched_off=any(problem.code in acceptable(self.cluster.accept_warnings) for problem in told),
+        )
 
-    def _take_hourly_turn(self, mark: Path) -> bool:
-        """On a full disk, no run can note that the alert was sent, so each would repeat it. An empty file needs no space."""
-        with contextlib.suppress(OSError):
-            if mark.exists() and abs(self.clock.now().timestamp() - mark.stat().st_mtime) < _UNSAVED_SECONDS:
-                return False
-            mark.touch()
-        return True
+
+def with_answer(trouble: Trouble, answer: EtcdAnswer, told: Sequence[Problem], *, is_outage_told: bool) -> Trouble:
+    """`trouble` after etcd's `answer` to this run, which counts even if the look has failed.
+
+    An outage is told when it has lasted, or together with a problem that was not `told` yet: that may be its cause.
+    """
+    if answer.serves_here or any(problem.code in ABSENCES for problem in trouble.problems):
+        return trouble
+    absences = [problem for problem in trouble.pending if problem.code in ABSENCES]
+    others = tuple(problem for problem in trouble.pending if problem not in absences)
+    if not absences and (answer.is_outage or not others):
+        absences = [_silence(answer)]
+    has_news = not {problem.code for problem in told}.issuperset(trouble.codes)
+    if (answer.is_lasting_outage or (answer.is_outage and has_news)) and not is_outage_told:
+        return replace(Trouble.of((*trouble.problems, *absences)), pending=others)
+    return replace(trouble, pending=(*absences, *others))
+
+
+def _silence(answer: EtcdAnswer) -> Problem:
+    what = "No member of etcd serves" if answer.is_outage else "etcd does not serve this host"
+    return Problem(code=UNREACHABLE, evidence=f"{what} ({answer.evidence})")
 
 
 def interval_of_looks(*, is_in_trouble: bool, backup_age: timedelta | None) -> timedelta:
@@ -127,10 +155,15 @@ def _after_failed_look(error: errors.BackstayError, last: EtcdHealth | None) -> 
     return Trouble(last.problems, pending=(failure,))
 
 
-def _problems_of(findings: Sequence[Finding]) -> Iterator[Problem]:
-    """One problem for all findings of a kind: the certificates of a host usually end on the same day."""
+def _problems_of(findings: Sequence[Finding], last_words: str) -> Iterator[Problem]:
+    """One problem for all findings of a kind: the certificates of a host usually end on the same day.
+
+    `last_words` are those of this host's etcd, if it is down.
+    """
     for code in dict.fromkeys(finding.code for finding in findings):
         first, *others = (finding for finding in findings if finding.code == code)
         more = f"; and {len(others)} more" if others else ""
         evidence = f"{catalogue()[code].headline} ({first.sentence}{more})"
+        if code == UNREACHABLE and last_words:
+            evidence += f'. The log on this host ends with "{last_words}"'
         yield Problem(code=code, evidence=evidence, remedy=first.remedy)

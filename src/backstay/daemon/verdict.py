@@ -8,12 +8,12 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent import troubles
-from backstay.backups.agent.alerts import BREAKS, TOPICS, VERDICT, open_problems
+from backstay.backups.agent import troubles, unsaved_changes
+from backstay.backups.agent.alerts import BREAKS, STALLED_ARCHIVE, TOPICS, VERDICT, open_problems
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.last_verdict import (
     LastVerdict,
@@ -36,7 +36,8 @@ from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
 from backstay.resolve.destinations import Wiring, recorded_promise
-from backstay.resolve.status.configured import cluster_status, problems_of_host
+from backstay.resolve.etcd_answer import EtcdAnswer
+from backstay.resolve.status.configured import cluster_status, kept_changes, problems_of_host
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
 
@@ -54,15 +55,24 @@ class RunVerdict:
         self._state = state
         self._alerts = alerts
         self._last = read_last_verdict(state, cluster.name)
+        self._was_paused = all(report.paused for report in kept_changes(cluster, state).values())
+
+    @property
+    def earlier_rpo(self) -> timedelta:
+        """The RPO at the last verdict, which may be from before a change of backstay.toml."""
+        promise = None if self._last is None else self._last.recorded.promise
+        return self._promise.rpo if promise is None else promise.rpo
 
     def note_killed_run(self, began: datetime) -> None:
         """Keep the entries about a killed run for the record. Call this with the lock."""
         self._spool().add(entries_of_killed_run(began, self._cluster.places))
 
-    def renew(self, report: AgentReport, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]) -> None:
+    def renew(
+        self, report: AgentReport, etcd: EtcdAnswer, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]
+    ) -> None:
         """Reach a new verdict if one is due, send its alert, and add the run to the record. Call this with the lock."""
         has_news = bool(report.due) or any(outcome.findings for outcome in (*report.extra, *report.restarts))
-        if not has_news and (report.turn_of or not is_outdated(self._last, self._basis(now), self._promise, now)):
+        if not has_news and (report.turn_of or not is_outdated(self._last, self._basis(etcd, now), self._promise, now)):
             return
         spool = self._spool()
         spool.add(entries_of_run(report, self._cluster.plain_copies))
@@ -73,14 +83,15 @@ class RunVerdict:
         status = cluster_status(self._cluster, self._promise, wiring, unreachable=silent, is_own_run=True)
         if status.troubles and not report.due:
             ask_other_hosts()
+        self._tell_unsaved_changes(status, report, etcd)
         self._tell(status, has_worked=bool(report.due))
-        entry = entry_of(status, recorded_promise(self._cluster, self._promise))
+        entry = entry_of(status, recorded_promise(self._cluster, self._promise), is_outage=etcd.is_lasting_outage)
         if self._last is None or is_news(entry, self._last.recorded):
             spool.add([entry])
         else:
             entry = self._last.recorded
         self._last = LastVerdict(
-            time=now, basis=self._basis(now), troubles=tuple(trouble_labels(status)), recorded=entry
+            time=now, basis=self._basis(etcd, now), troubles=tuple(trouble_labels(status)), recorded=entry
         )
         store_last_verdict(self._state, self._cluster.name, self._last, LocalDisk())
         copies = (copy for copy in wiring.copies(self._cluster, self._promise) if isinstance(copy, RepositoryCopy))
@@ -99,16 +110,30 @@ class RunVerdict:
         trouble = troubles.of_verdict(status, self._alerts.open_topics(), told)
         if not has_worked:  # between two backups, a storage may be restarted without an alert
             seen = self._last.troubles if self._last is not None else ()
-            trouble = Trouble.of(problem for problem in trouble.problems if (problem.copy, problem.code) in seen)
+            lasting = (problem for problem in trouble.problems if (problem.copy, problem.code) in seen)
+            trouble = Trouble.of(lasting, trouble.unchecked)
         self._alerts.tell(VERDICT, trouble)
 
-    def _basis(self, now: datetime) -> str:
+    def _tell_unsaved_changes(self, status: ClusterStatus, report: AgentReport, etcd: EtcdAnswer) -> None:
+        """A host that was off gets one run to catch up. A dead etcd, and backups that all fail, have their own alerts."""
+        if self._promise.changes_kept is None:
+            return
+        trouble = troubles.of_unsaved_changes(status)
+        is_etcd_told = self._cluster.watch and not etcd.serves_here
+        are_backups_told = all(report.memory.of(name).failures for name in report.copies)
+        if trouble is not None and trouble.problems and (is_etcd_told or are_backups_told or not self._was_paused):
+            trouble = None
+        self._alerts.tell(STALLED_ARCHIVE, trouble)
+
+    def _basis(self, etcd: EtcdAnswer, now: datetime) -> str:
         """A digest of all that can change the verdict, and that this host sees without a request."""
         name = self._cluster.name
         problems = open_problems(self._state, name, (topic for topic in TOPICS if topic is not VERDICT))
         archives = read_reports(self._state, name).items() if self._promise.changes_kept is None else ()
         fresh = [copy for copy, archive in archives if archive.until and now - archive.until <= ARCHIVE_PAUSE]
-        seen = repr((sorted(problem.key for problem in problems), fresh))
+        reports = kept_changes(self._cluster, self._state)
+        unsaved = (self._was_paused, etcd.serves_here) if unsaved_changes.is_behind(reports, now) else ()
+        seen = repr((sorted(problem.key for problem in problems), fresh, unsaved, etcd.is_lasting_outage))
         return hashlib.sha256(self._config.read_bytes() + seen.encode()).hexdigest()
 
     def _spool(self) -> RecordSpool:

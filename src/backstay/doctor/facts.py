@@ -302,6 +302,9 @@ class Facts:
     looked_at: tuple[str, ...] = ()
     options: ConnectionOptions | None = None
     upgrade_to: str = ""
+    host_names: tuple[str, ...] = ()
+    hosts_with_setup: tuple[str, ...] = ()
+    """With --hosts: their names, and those that have backstay.toml."""
     examined_hosts: int = 1
     """How many hosts this command examines."""
     silent_mounts: tuple[Mount, ...] = ()

@@ -76,7 +76,10 @@ def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> Outcome:
     settling = dict(_settling(history, sample))
     undecided = {key.partition(" ")[0] for key in (*settling, *sightings)}
     if facts.live is None or not facts.live.statuses:
-        undecided |= _OF_DATABASE | _codes(quorum.MEMBER_UNREACHABLE, *stalls.KINDS.values())
+        undecided |= _OF_DATABASE | _codes(quorum.MEMBER_UNREACHABLE, quorum.NO_LEADER, *stalls.KINDS.values())
+        undecided |= (
+            set() if facts.disks else _OF_HOST
+        )  # without etcd's manifest, its disk and certificates were not seen
     if facts.live is None or not facts.live.members:
         undecided.add(quorum.HASHES_DIFFER.code)
     undecided -= acceptable(facts.accepted_codes)

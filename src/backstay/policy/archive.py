@@ -8,8 +8,9 @@ from itertools import pairwise
 
 from backstay.policy.deletions import of_last_day
 
-_PAUSES = tuple(timedelta(hours=hours) for hours in (0, 0, 1, 4, 4, 4))
-"""The pause before each extra backup of a day. A reboot is mended at once, and a lasting fault costs six snapshots a day."""
+_PAUSES = tuple(timedelta(minutes=minutes) for minutes in (0, 0, 0, 10, 10, 30, 240, 240))
+"""The pause before each extra backup of a day. In a rolling reboot or upgrade, each host may need one, and none may wait for an
+hour. A lasting fault costs eight snapshots a day."""
 _OVERDUE_SECONDS = 100
 """The host that keeps the archive has this long to store a change: until the next run of a timer."""
 _SAME_RUN_SECONDS = 60

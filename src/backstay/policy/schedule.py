@@ -65,6 +65,7 @@ class Why(Enum):
     HISTORY = "etcd does not continue the last backup"
     KEYS = "the keys of the cluster have changed"
     REQUESTED = "it was requested"
+    ALERT = "only a backup can end the open alert"
 
 
 @dataclass(frozen=True, slots=True)

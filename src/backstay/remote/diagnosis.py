@@ -28,6 +28,7 @@ from backstay.doctor.link_states import LinkState, State, merge_links
 from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.recovery import before_recovery, listed
 from backstay.doctor.subjects import disk, network, quorum, stalls
+from backstay.doctor.subjects.backups import TIMER_MISSING
 from backstay.doctor.subjects.installation import recovery_open
 from backstay.doctor.subjects.members import two_clusters
 from backstay.doctor.subjects.quorum import diverged
@@ -52,6 +53,7 @@ from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.session import Session
 from backstay.resolve.recovery.doctor_search import search_for
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.text.values import hex_id
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe, describe_links
@@ -133,24 +135,38 @@ class ClusterDiagnosis:
         return merge_links({row.host: _own_links(row) if is_member_down else row.links for row in self.hosts})
 
 
-def examine_host(
-    session: Session,
-    name: str,
-    checks: tuple[str, ...],
-    login: Login,
-    data_dir: Path | None,
-    examined_hosts: int,
-    skipped: tuple[str, ...],
-) -> HostDiagnosis:
-    """Runs on the host: `doctor` with these checks. Changes nothing."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Examination:
+    """What `doctor` asks of each of the `hosts`. Those in `with_setup` have backstay.toml."""
+
+    checks: tuple[str, ...]
+    login: Login
+    data_dir: Path | None
+    skipped: tuple[str, ...]
+    upgrade_to: str
+    hosts: tuple[str, ...]
+    with_setup: tuple[str, ...]
+
+
+def has_setup(session: Session) -> bool:
+    """Runs on the host: whether it has backstay.toml."""
+    return session.host.path(SYSTEM_CONFIGURATION).exists()
+
+
+def examine_host(session: Session, name: str, asked: Examination) -> HostDiagnosis:
+    """Runs on the host: `doctor` with the checks that are `asked` for. Changes nothing."""
     host, environment = session.host, session.environment
+    checks, skipped = asked.checks, asked.skipped
 
     def search() -> Search:
-        found = search_for(login.settings(environment), data_dir, None, (), host, environment, selects=True)
-        return replace(found, takes_vitals=stalls.stalls.name in checks)
+        found = search_for(asked.login.settings(environment), asked.data_dir, None, (), host, environment, selects=True)
+        return replace(found, takes_vitals=stalls.stalls.name in checks, upgrade_to=asked.upgrade_to)
 
     try:
-        facts = replace(gather(search, host, session.clock, session.watch()), examined_hosts=examined_hosts)
+        facts = gather(search, host, session.clock, session.watch())
+        facts = replace(
+            facts, examined_hosts=len(asked.hosts), host_names=asked.hosts, hosts_with_setup=asked.with_setup
+        )
     except BackstayError as problem:
         failure = _failure(name, problem)
         empty = MemberState(host=name, name=name, status=Status.STOPPED, is_examined=True, data=Data.NONE)
@@ -198,24 +214,42 @@ def examine_host(
 
 
 def examine_all(
-    hosts: Hosts, checks: tuple[str, ...], login: Login, data_dir: Path | None = None, skipped: tuple[str, ...] = ()
+    hosts: Hosts,
+    checks: tuple[str, ...],
+    login: Login,
+    data_dir: Path | None = None,
+    skipped: tuple[str, ...] = (),
+    upgrade_to: str = "",
 ) -> list[HostDiagnosis]:
     """Examine all hosts at once."""
+    setups = {} if hosts.statefulset else hosts.attempt(lambda host: host.call(has_setup))
+    asked = Examination(
+        checks=checks,
+        login=login,
+        data_dir=data_dir,
+        skipped=skipped,
+        upgrade_to=upgrade_to,
+        hosts=hosts.names,
+        with_setup=tuple(name for name in hosts.names if setups.get(name) is True),
+    )
     answers: Mapping[str, HostDiagnosis | BackstayError] = {
         **hosts.unreachable,
-        **hosts.attempt(
-            lambda host: host.call(examine_host, host.name, checks, login, data_dir, len(hosts.names), skipped)
-        ),
+        **hosts.attempt(lambda host: host.call(examine_host, host.name, asked)),
     }
     return [_failure(name, row) if isinstance(row := answers[name], BackstayError) else row for name in hosts.names]
 
 
 def diagnose_cluster(
-    hosts: Hosts, checks: tuple[str, ...], login: Login, data_dir: Path | None = None, skipped: tuple[str, ...] = ()
+    hosts: Hosts,
+    checks: tuple[str, ...],
+    login: Login,
+    data_dir: Path | None = None,
+    skipped: tuple[str, ...] = (),
+    upgrade_to: str = "",
 ) -> ClusterDiagnosis:
     """One answer for all hosts."""
     selection = fragment("{}{}", hosts.option, options("--data-dir", [data_dir] if data_dir else []))
-    rows = _with_links(examine_all(hosts, checks, login, data_dir, skipped), hosts, data_dir)
+    rows = _with_links(examine_all(hosts, checks, login, data_dir, skipped, upgrade_to), hosts, data_dir)
     diagnosis = conclude(rows, selection, unfinished_work(last_progress(hosts).values()))
     diagnosis = with_stalls(diagnosis, _look_by_ssh, skipped)
     if diagnosis.severity is not Severity.ERROR and (skew := hosts.clock_problem()) is not None:
@@ -367,6 +401,8 @@ def _by_rows(
         warning = main_warning(finding for row in rows for finding in row.findings)
         first = next((row for row in rows if warning in row.findings), first)
         look = first.next_command_by_ssh if first.severity > Severity.NOTE else ""
+        if warning is not None and warning.code == TIMER_MISSING.code:
+            look = suggest(OWN, "backstay deploy systemd {} --start", hosts_option)
         return answer(cause=NONE, sentence=first.sentence, next_command=look)
     if first.cause == NONE:  # no host can see it alone
         answer = partial(answer, severity=Severity.ERROR)

@@ -7,7 +7,7 @@ import shutil
 
 from backstay import errors
 from backstay.errors.known_values import Shell, current_shell
-from backstay.resolve.repositories import Access
+from backstay.resolve.repositories import Access, usual_state_directory
 from backstay.runtime import machine
 
 
@@ -18,16 +18,23 @@ def other_terminal(access: Access) -> Shell:
     return shell._replace(
         user=shell.user or ("root" if needs_sudo else ""),
         config=_configuration(access),
-        state_directory=os.path.abspath(access.state_directory) if access.is_state_given else "",
+        state_directory=_state_directory(access),
     )
+
+
+def _state_directory(access: Access) -> str:
+    """Empty if a command with the same configuration finds it."""
+    if not access.is_state_given:
+        return ""
+    usual = usual_state_directory(access.environment, access.find_configuration())
+    is_usual = os.path.realpath(access.state_directory) == os.path.realpath(usual)
+    return "" if is_usual else os.path.abspath(access.state_directory)
 
 
 def _configuration(access: Access) -> str:
     """Empty if there is none, or if every command finds it."""
-    if access.config:
-        return os.path.abspath(access.config)
     try:
-        file = access.configuration_file()
+        file = access.config or access.configuration_file()
     except errors.ConfigurationNotFound:
         return ""
     return "" if os.path.realpath(file) == os.path.realpath(machine.system_configuration()) else os.path.abspath(file)

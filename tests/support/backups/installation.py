@@ -207,16 +207,21 @@ class Installation(UnitRunner):
                 history.drills += 1
 
     def live_until(self, end: datetime) -> None:
-        """Let the timer start the service whenever a backup is due. After a failure, it looks only every six hours."""
+        """Let the timer start the service whenever a backup is due, and once more at the `end`.
+
+        After a failure, it looks only every six hours.
+        """
         while (due := self.history.next_run + timedelta(seconds=1)) < end:
-            self.jump_to(due)
-            self.await_archive()
-            try:
-                self.start(SERVICE)
-            except errors.HostRefused:
-                self.history.next_run = max(self.history.next_run, self.now() + timedelta(hours=6))
-            self.await_archive()
-        self.jump_to(end)
+            self._run_at(due)
+        self._run_at(end)
+
+    def _run_at(self, time: datetime) -> None:
+        self.jump_to(time)
+        self.await_archive()
+        try:
+            self.start(SERVICE)
+        except errors.HostRefused:
+            self.history.next_run = max(self.history.next_run, self.now() + timedelta(hours=6))
         self.await_archive()
 
     def _words(self, unit: str) -> list[str]:

@@ -53,7 +53,9 @@ class TimerHosts:
         self._ahead = timedelta(0)
         self._timers: dict[str, list[str]] = {}
 
-    def set_up(self, connection: Sequence[str], names: Sequence[str] = ("cp1",), keep_daily: int = 7) -> None:
+    def set_up(
+        self, connection: Sequence[str], names: Sequence[str] = ("cp1",), keep_daily: int = 7, *, watches: bool = False
+    ) -> None:
         """Nightly backups, the next one in twelve hours. Each host makes its first backup."""
         night = f"{self.now() + timedelta(hours=12):%H}:00"
         self.must(
@@ -70,7 +72,8 @@ class TimerHosts:
             self.hook,
         )
         self.config.write_text(re.sub(r"(?m)^state_dir.*", "", self.config.read_text()))
-        self.configure("watch = false")
+        if not watches:
+            self.configure("watch = false")
         self.key.parent.mkdir()
         kit, *_ = (file.rename(self.key.parent / file.name) for file in list(self.root.glob("recovery-*")))
         (self.root / self.key.name).rename(self.key)
@@ -111,6 +114,10 @@ class TimerHosts:
         said = self.type(*words, host=host)
         assert said.status == 0, said.out + said.err
         return said.out
+
+    def command_of_timer(self, host: str) -> list[str]:
+        """The words after `backstay` in the service of `host`."""
+        return self._timers[host]
 
     def timer(self, host: str = "cp1", status: int = 0) -> Any:
         """Start the service once. Returns its JSON."""

@@ -267,6 +267,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         connections=(Connection(2379, "127.0.0.1", 40000, 300),),
     ),
     "no-backup": lambda: facts(backups=()),
+    "timer-missing": lambda: facts(backups=(), host_names=("cp1", "cp2"), hosts_with_setup=("cp2",)),
     "backups-on-data-disk": lambda: facts(data_disk=replace(healthy.DISK, mount_point="/backup")),
     "backups-plain": lambda: facts(
         backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, path=Path("/backup/monday.db")),), DISK),)

@@ -179,7 +179,7 @@ def test_the_archive_of_a_service_starts_after_the_backup(host: Host) -> None:
 def test_etcd_is_watched_after_the_result_without_the_lock_and_before_the_metrics(
     host: Host, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def watch(watch: EtcdWatch, **_: bool) -> None:
+    def watch(watch: EtcdWatch, *_: object, **__: object) -> None:
         with host.journal.lock():
             assert "saved to" in capsys.readouterr().out
         watch.alerts.tell(ETCD, Trouble.of([Problem(code="disk-filling", evidence="")]))

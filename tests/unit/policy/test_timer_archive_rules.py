@@ -11,13 +11,13 @@ from backstay.policy.backup_room import days_kept, room_for_backups, room_for_pl
 from backstay.policy.retention.policy import DAY, Count, Policy
 
 
-def test_a_lasting_fault_costs_at_most_six_snapshots_in_any_day_and_never_ends_them() -> None:
+def test_a_lasting_fault_costs_at_most_eight_snapshots_in_any_day_and_never_ends_them() -> None:
     made: list[datetime] = []
     for minute in range(0, 5 * 24 * 60, 2):
         now = datetime(2026, 11, 25, tzinfo=UTC) + timedelta(minutes=minute)
         if may_restart(made, now):
             made.append(now)
-    assert all(seventh - first >= DAY for first, seventh in zip(made, made[6:], strict=False))
+    assert all(ninth - first >= DAY for first, ninth in zip(made, made[8:], strict=False))
     assert len(made) >= 5 * 5
 
 

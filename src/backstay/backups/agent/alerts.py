@@ -2,7 +2,7 @@
 
 A message is sent when a trouble begins, when it changes, once a day while it lasts, and when it ends. Each `Topic` has its own
 messages, so that a good backup does not end the alert about a failed drill. A trouble lasts until a run has looked at the same
-thing again.
+thing again, and has found its opposite.
 """
 
 from __future__ import annotations
@@ -24,7 +24,9 @@ from backstay.backups.agent.alert_receivers import Receiver, Service
 from backstay.backups.agent.destination import NO_DRILL_CODES
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
-from backstay.durable import Disk, rewrite
+from backstay.backups.agent.status_findings import CHANGES_UNSAVED
+from backstay.durable import Disk
+from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import ClusterDirectory, StateDirectory
 from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
 from backstay.runtime.quick_dataclass import dataclass
@@ -89,7 +91,7 @@ HOSTS = Topic(
 )
 BREAKS = Topic(
     name="BackstayHistoryBreak",
-    failing="The etcd of {} has lost data",
+    failing="The cluster {} has lost data",
     ok="No backup of {} waits for your decision any more",
     ok_text="On {}, the data is back, or somebody has accepted its loss.\n",
 )
@@ -104,6 +106,15 @@ ARCHIVE = Topic(
 STALLED_ARCHIVE = replace(
     ARCHIVE, name="BackstayArchiveStalled", failing="The archive of {} has stopped", patience=timedelta(minutes=10)
 )
+_UNSAVED_CHANGES = replace(
+    STALLED_ARCHIVE,
+    failing="The changes of {} are not saved",
+    ok="The changes of {} are saved again",
+    ok_text="On {}, a repository has etcd's changes again.\n",
+    patience=timedelta(0),
+    left_to_others=REMIND_AFTER,
+)
+"""Takes the place of `STALLED_ARCHIVE` for the archive of a timer. Its finding has waited for an hour already."""
 VERDICT = Topic(
     name="BackstayNeedsAttention",
     failing="Backups of {} need attention",
@@ -118,6 +129,7 @@ ETCD = Topic(
     ok_text="On {}, backstay no longer reports a trouble of etcd.\n",
 )
 """Not among the `TOPICS`, which are about backups."""
+_SWITCHED_OFF = "An alert about {} was switched off"
 # Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
 _FILES = {
     BACKUPS: "agent",
@@ -157,12 +169,7 @@ def due_message(
 ) -> Message | None:
     """The message about the present `trouble` that is due now, if any."""
     if not trouble.codes:
-        text = topic.ok_text.format(socket.gethostname()) + "".join(f"{remark}\n" for remark in trouble.remarks)
-        return (
-            Message(cluster=cluster, state="ok", subject=topic.ok.format(cluster), text=text, name=topic.name)
-            if last.codes
-            else None
-        )
+        return _last_message(cluster, trouble, topic) if last.codes else None
     is_known = set(trouble.codes) == set(last.codes)
     if is_known and last.time is not None and timedelta(0) <= now - last.time < remind_after:
         return None
@@ -173,6 +180,16 @@ def due_message(
     texts = {problem.event or problem: str(problem) for problem in trouble.problems}
     text = "\n".join([where, *texts.values(), "", look, ""])
     return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
+
+
+def _last_message(cluster: str, trouble: Trouble, topic: Topic) -> Message:
+    """The message with which an alert ends."""
+    subject, text = topic.ok, topic.ok_text.format(socket.gethostname())
+    if trouble.is_switched_off:
+        subject = _SWITCHED_OFF
+        text = f"On {socket.gethostname()}, backstay no longer reports it, because backstay.toml has changed.\n"
+    text += "".join(f"{remark}\n" for remark in trouble.remarks)
+    return Message(cluster=cluster, state="ok", subject=subject.format(cluster), text=text, name=topic.name)
 
 
 def alert_file(state: Path, cluster: str, topic: Topic) -> Path:
@@ -205,7 +222,12 @@ def sent_alerts(state: Path, cluster: str) -> list[str]:
 
 def has_trouble(state: Path, cluster: str) -> bool:
     """Whether the last message of any topic of a cluster was about a trouble."""
-    return any(read_alert(file).codes for file in StateDirectory(state).cluster(cluster).alerts())
+    return any(read_alert(file).codes for file in _alert_files(StateDirectory(state).cluster(cluster)))
+
+
+def _alert_files(directory: ClusterDirectory) -> set[Path]:
+    """On a full disk, the directory lacks the files of new alerts."""
+    return {*directory.alerts(), *(_topic_file(directory, topic) for topic in TOPICS)}
 
 
 def _topic_file(directory: ClusterDirectory, topic: Topic) -> Path:
@@ -263,17 +285,17 @@ class Alarm:
         tries again.
         """
         state = self.last if trouble is None else self.note(trouble, now, sent_elsewhere)
-        topic = _topic_for(state.present, self._topic)
+        topic = _topic_for(state, self._topic)
         if self._receiver is None or _is_left_to_others(state, topic, self._receiver, now):
             return False
         remind_after = timedelta.max if topic is _KEYS_GONE else REMIND_AFTER
         if self._receiver.service is Service.ALERTMANAGER:
             remind_after = _REPEAT_TO_ALERTMANAGER
         message = due_message(self._cluster, state.present, state, now, topic, remind_after)
-        is_early = state.since is not None and (state.checked or now) - state.since < self._topic.patience
+        is_early = state.since is not None and (state.checked or now) - state.since < topic.patience
         if message is None or (is_early and not state.codes):
             return False
-        others = (file for file in ClusterDirectory(self._file.parent).alerts() if file != self._file)
+        others = (file for file in _alert_files(ClusterDirectory(self._file.parent)) if file != self._file)
         is_last = is_alone and not any(read_alert(file).codes for file in others)
         _log.info("sending the alert %r to %s", message.subject, self._receiver)
         send(self._receiver, replace(message, is_last=is_last), environment)
@@ -289,13 +311,16 @@ class Alarm:
             "pending": list(map(_encode_problem, state.present.pending)),
             **{name: time.isoformat() for name, time in times.items() if time is not None},
         }
-        rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
+        write_note(self._disk, self._file, json.dumps(value).encode())
 
 
-def _topic_for(trouble: Trouble, topic: Topic) -> Topic:
-    """`topic`, with a title that claims no more than `trouble` shows."""
+def _topic_for(state: LastAlert, topic: Topic) -> Topic:
+    """`topic`, with a title that claims no more than the present trouble shows."""
+    trouble = state.present
     if trouble.is_suspicion:
         return _KEYS_GONE
+    if topic is STALLED_ARCHIVE and CHANGES_UNSAVED.code in (trouble.codes or state.codes):
+        return _UNSAVED_CHANGES
     if topic in (CHECKS, MAINTENANCE) and {problem.code for problem in trouble.problems} <= NO_DRILL_CODES:
         return replace(topic, failing="Backups of {} could not be tested")
     return topic
@@ -311,7 +336,7 @@ def _is_left_to_others(state: LastAlert, topic: Topic, receiver: Receiver, now: 
 def read_alert(file: Path) -> LastAlert:
     """The state in `file`; empty if there is none, or if the file is damaged: one message too many does no harm."""
     try:
-        stored = json.loads(file.read_bytes())
+        stored = json.loads(read_note(file))
         codes = tuple(map(str, stored["codes"]))
         problems = map(_decode_problem, stored["trouble"]) if "trouble" in stored else _earlier_problems(stored)
         time, since, checked = (

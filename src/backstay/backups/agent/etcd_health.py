@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from backstay.backups.agent.problems import Problem
+from backstay.repository.record.entries import Entry, Kind
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
-from backstay.text.times import age_text
+from backstay.text.times import age_text, moment_text
 
 _BELIEVED_FOR = timedelta(minutes=30)
-_OUTAGES = frozenset({"member-unreachable", "no-leader", "alarm-nospace", "alarm-corrupt"})
+UNREACHABLE = "member-unreachable"
+ABSENCES = frozenset({UNREACHABLE, "no-leader"})
+"""The codes of doctor's findings about a member that does not serve."""
+_OUTAGES = ABSENCES | {"alarm-nospace", "alarm-corrupt"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,3 +42,12 @@ class EtcdHealth:
         if self.seen:
             return f"{counted(len(self.seen), 'problem')}, checked {age_text(age)} ago"
         return f"{'no problem' if age <= _BELIEVED_FOR else 'unknown'}, checked {age_text(age)} ago"
+
+
+def recorded_outage(entries: Sequence[Entry], now: datetime) -> EtcdHealth | None:
+    """The outage in the last verdict among the sorted `entries`, for a machine that does not look at etcd itself."""
+    last = next((entry for entry in reversed(entries) if entry.kind is Kind.VERDICT), None)
+    if last is None or not last.outage:
+        return None
+    evidence = f"{last.host} has found no member of etcd serving at {moment_text(last.time, now)} UTC"
+    return EtcdHealth(checked=last.time, problems=(Problem(code=UNREACHABLE, evidence=evidence),))

@@ -16,6 +16,8 @@ from backstay.runtime.quick_dataclass import dataclass
 
 _SAME_BACKUP = timedelta(minutes=1)
 """The name of a plain file has its time only to the second, and the next free one if that is taken."""
+_ROUNDING = timedelta(seconds=1)
+"""The record has whole seconds."""
 
 
 class Span(NamedTuple):
@@ -103,6 +105,25 @@ def is_too_long(before: datetime, after: datetime, rpos: Sequence[tuple[datetime
         rpo is not None and (not number or since < after) and end - before > rpo
         for number, ((since, rpo), end) in enumerate(zip(rpos, ends, strict=True))
     )
+
+
+def deadline_after_change(
+    entries: Sequence[Entry], rpo: timedelta | None, newest: datetime | None, configured: datetime | None
+) -> datetime | None:
+    """When the backup after the `newest` is late, if the RPO has just become shorter; otherwise None.
+
+    The new `rpo` counts from its first verdict among the sorted `entries`, or else from when backstay.toml was `configured`.
+    """
+    if rpo is None or newest is None:
+        return None
+    changed = configured
+    for entry in reversed(entries):
+        if entry.promise is None:
+            continue
+        if entry.promise.rpo - rpo >= _ROUNDING:
+            return min(newest + entry.promise.rpo, max(changed or entry.time, entry.time) + rpo)
+        changed = entry.time
+    return None
 
 
 def _joined(spans: Iterable[Span]) -> Iterator[Span]:

@@ -121,6 +121,8 @@ class RunMemory:
     """When the maintainer last began to work."""
     unfinished_drill: datetime | None = None
     """When the agent began a drill from which it has not returned."""
+    last_retest: datetime | None = None
+    """When a backup was last made only to end an alert."""
 
     @property
     def newest_backup(self) -> datetime | None:
@@ -309,6 +311,7 @@ def encode(memory: RunMemory) -> bytes:
         "maintainer_wasted_since": _text(memory.maintainer_wasted_since),
         "maintainer_began": _text(memory.maintainer_began),
         "unfinished_drill": _text(memory.unfinished_drill),
+        "last_retest": _text(memory.last_retest),
         "copies": {
             name: {
                 "runs": [[_text(run.started), _text(run.ended), run.good] for run in copy.runs],
@@ -348,6 +351,7 @@ def decode(data: bytes) -> RunMemory:
         maintainer_wasted_since=_time(value.get("maintainer_wasted_since")),
         maintainer_began=_time(value.get("maintainer_began")),
         unfinished_drill=_time(value.get("unfinished_drill")),
+        last_retest=_time(value.get("last_retest")),
     )
 
 

@@ -10,7 +10,8 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.objectives import RECHECK_TROUBLE, Promised, report_lifetime
 from backstay.backups.agent.status import ClusterStatus
-from backstay.durable import Disk, rewrite
+from backstay.durable import Disk
+from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.record.entries import OK, Entry, Kind, Promise, RecordedTrouble, decode_entry, encode_entry
@@ -35,7 +36,7 @@ def is_outdated(last: LastVerdict | None, basis: str, promised: Promised, now: d
     return now - last.time >= (min(RECHECK_TROUBLE, promised.check_every) if last.troubles else promised.check_every)
 
 
-def entry_of(status: ClusterStatus, promise: Promise) -> Entry:
+def entry_of(status: ClusterStatus, promise: Promise, *, is_outage: bool = False) -> Entry:
     """The verdict for the record. It leaves out what other hosts have recorded, which would otherwise echo for ever."""
     troubles = []
     for finding in status.troubles:
@@ -51,16 +52,21 @@ def entry_of(status: ClusterStatus, promise: Promise) -> Entry:
         result=troubles[0].code if troubles else OK,
         promise=promise,
         troubles=tuple(dict.fromkeys(troubles)),
+        outage=is_outage,
     )
 
 
 def is_news(entry: Entry, recorded: Entry) -> bool:
     """Whether `entry` belongs in the record: something has changed, or other hosts would soon stop believing `recorded`."""
     assert entry.promise is not None
-    if (entry.promise, set(entry.troubles)) != (recorded.promise, set(recorded.troubles)):
+    if (entry.promise, set(entry.troubles), entry.outage) != (
+        recorded.promise,
+        set(recorded.troubles),
+        recorded.outage,
+    ):
         return True
     lifetime = report_lifetime(entry.promise.rpo)
-    if any(trouble.cause for trouble in entry.troubles):
+    if entry.outage or any(trouble.cause for trouble in entry.troubles):
         return abs(entry.time - recorded.time) >= (lifetime - 2 * RECHECK_TROUBLE) / 2
     return entry.time.date() != recorded.time.date()
 
@@ -69,7 +75,7 @@ def read_last_verdict(state: Path, cluster: str) -> LastVerdict | None:
     """None if there is none, or if its file is damaged."""
     file = StateDirectory(state).cluster(cluster).verdict
     try:
-        stored = json.loads(file.read_bytes())
+        stored = json.loads(read_note(file))
         fields = Fields(stored, str(file))
         return LastVerdict(
             time=fields.time("time"),
@@ -90,4 +96,4 @@ def store_last_verdict(state: Path, cluster: str, last: LastVerdict, disk: Disk)
         "recorded": encode_entry(last.recorded),
     }
     with contextlib.suppress(errors.BackstayError):
-        rewrite(disk, StateDirectory(state).cluster(cluster).verdict, json.dumps(value).encode(), mode=0o600)
+        write_note(disk, StateDirectory(state).cluster(cluster).verdict, json.dumps(value).encode())

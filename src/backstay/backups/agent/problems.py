@@ -63,6 +63,8 @@ class Trouble:
     """What the message about the end of the trouble must add."""
     pending: tuple[Problem, ...] = ()
     """Further problems, which have not lasted long enough for an alert."""
+    is_switched_off: bool = field(default=False, compare=False)
+    """Whether it has no problems only because a person has changed backstay.toml. Its end then proves nothing."""
 
     @classmethod
     def of(cls, problems: Iterable[Problem], unchecked: Iterable[str] = ()) -> Trouble:
@@ -82,4 +84,4 @@ class Trouble:
     def after(self, before: Trouble) -> Trouble:
         """This trouble, and the earlier problems of the copies that nobody has checked since."""
         earlier = (problem for problem in before.problems if problem.copy in self.unchecked)
-        return replace(Trouble.of((*self.problems, *earlier)), remarks=self.remarks, pending=self.pending)
+        return replace(self, problems=Trouble.of((*self.problems, *earlier)).problems, unchecked=())

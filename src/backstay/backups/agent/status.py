@@ -7,15 +7,17 @@ verification always comes with its date and the programs that reached it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import field, replace
 from datetime import datetime, timedelta
 from pathlib import PurePath
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.backups.agent import unsaved_changes
 from backstay.backups.agent.destination import NO_DRILL_CODES, POINTS_DISPUTED, CopyState, Verified
-from backstay.backups.agent.etcd_health import EtcdHealth
+from backstay.backups.agent.etcd_health import EtcdHealth, recorded_outage
+from backstay.backups.agent.gaps import deadline_after_change
 from backstay.backups.agent.last_assessments import assessment_findings, describe_newest, divergence_findings
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
@@ -28,8 +30,10 @@ from backstay.backups.agent.status_findings import (
     ATTEMPT_FAILED,
     BACKUP_IN_FUTURE,
     BACKUP_LEFT_BEHIND,
+    CHANGES_UNSAVED,
     COPIES_MISSING,
     COPY_BEHIND,
+    COPY_ELSEWHERE,
     COPY_TAMPERED,
     COPY_UNREACHABLE,
     DELETION_OVERDUE,
@@ -107,6 +111,13 @@ class HostState:
     is_running: bool = False
     differences: Mapping[str, float] = field(default_factory=dict)
     """When the data of a member last differed from that of the others, by its id."""
+    kept_changes: Mapping[str, ArchiveReport] = field(default_factory=dict)
+    etcd: EtcdHealth | None = None
+    accepted_codes: Collection[str] = ()
+    configured: datetime | None = None
+    """When backstay.toml last changed."""
+    is_observer: bool = False
+    """Whether this machine has backstay.toml, but has never made a backup of the cluster, and has no timer for it."""
 
 
 class Cause(NamedTuple):
@@ -136,6 +147,8 @@ class CopyStatus:
     """The last runs of this host, the newest first."""
     archive_problem: str = ""
     """The problem of the archive that this host writes to this copy; empty if it has none."""
+    is_elsewhere: bool = False
+    """Whether it is a directory of another host, so that this machine cannot read it. Then it has no `state`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +174,7 @@ class ClusterStatus:
     assessed: str = ""
     """What was found about the last backup, as a sentence; empty without a backup."""
     etcd: EtcdHealth | None = None
-    """None unless this host watches the etcd of the cluster."""
+    """None unless this host watches the etcd of the cluster, or a host has recorded an outage."""
     has_alert: bool | None = None
     """Whether somebody is told when its backups fail. None without a configuration."""
     undelivered: tuple[UndeliveredAlert, ...] = ()
@@ -234,6 +247,21 @@ class ClusterStatus:
         return self.now - min(max(self.newest, self.archived), self.now)
 
     @property
+    def changes_saved_until(self) -> datetime | None:
+        """The last time that is known to be saved, also in a repository that does not answer now. None without `keep_changes`."""
+        if self.promised is None or self.promised.changes_kept is None:
+            return None
+        in_copies = None if self.lost_now is None else self.now - self.lost_now
+        unread = [copy.name for copy in self.copies if copy.state is None]
+        return unsaved_changes.saved_until(in_copies, self.kept_changes, unread)
+
+    @property
+    def has_old_changes(self) -> bool:
+        """Whether the last changes that are known to be saved are older than `keep_changes` promises."""
+        until = self.changes_saved_until
+        return until is not None and self.now - until >= unsaved_changes.LONGEST_PAUSE
+
+    @property
     def rebuilt(self) -> Verified | None:
         """The newest complete rebuild of a backup, with its duration."""
         found = [
@@ -257,7 +285,12 @@ class ClusterStatus:
 
 def worst_status(clusters: Iterable[ClusterStatus]) -> ExitStatus:
     """The exit status for several clusters."""
-    return min((cluster.exit_status for cluster in clusters), key=_WORST_FIRST.index, default=ExitStatus.OK)
+    return worst_exit_status(cluster.exit_status for cluster in clusters)
+
+
+def worst_exit_status(statuses: Iterable[ExitStatus]) -> ExitStatus:
+    """The worst of several exit statuses of `status`."""
+    return min(statuses, key=_WORST_FIRST.index, default=ExitStatus.OK)
 
 
 def judge(
@@ -276,6 +309,8 @@ def judge(
     retired = _retirement(entries, _newest(copies)) if promised is None else None
     rpo = promised.rpo if promised is not None else None if retired else recorded_rpo
     valid = [entry for entry in entries if rpo is not None and abs(now - entry.time) <= report_lifetime(rpo)]
+    if host.is_observer and _newest(copies) is not None:
+        copies = [_as_seen_by_observer(copy) for copy in copies]
     states = [copy.state for copy in copies if copy.state is not None]
     status = ClusterStatus(
         assessed=describe_newest(states, host.reports),
@@ -289,21 +324,52 @@ def judge(
         is_running=host.is_running,
         rpo=rpo,
         retired=retired,
+        kept_changes=host.kept_changes,
     )
+    valid = _without_overtaken(valid, status)
     first = next((copy.name for copy in copies if copy.form == _REPOSITORY), "")
     with known(cluster=cluster, repository=first):
         attempts = _attempt_findings(status.copies)
         diverged = divergence_findings(cluster, states, host.reports, host.differences)
-        of_hosts = _host_findings(cluster, (*host.lacking, *diverged), host.problems, valid) | _unread_findings(
-            copies, valid
-        )
+        own = (*host.lacking, *diverged, *_changes_findings(status, host))
+        of_hosts = _host_findings(cluster, own, host.problems, valid) | _unread_findings(copies, valid)
         findings = (
             *assessment_findings(cluster, states, host.reports, host.lacking),
-            *_storage_findings(status),
+            *_storage_findings(status, deadline_after_change(entries, rpo, status.newest, host.configured)),
             *attempts,
             *of_hosts,
         )
-    return replace(status, findings=findings, causes={**attempts, **of_hosts})
+    etcd = None if retired else host.etcd or recorded_outage(valid, now)
+    return replace(status, findings=findings, causes={**attempts, **of_hosts}, etcd=etcd)
+
+
+def _as_seen_by_observer(copy: CopyStatus) -> CopyStatus:
+    """The same path on this machine is missing, or has the backups of other clusters. That says nothing about the host's disk."""
+    is_missing = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
+    is_foreign = copy.state is not None and not copy.state.last_written and not copy.state.recent
+    if copy.location.startswith("/") and (is_missing or is_foreign):
+        return replace(copy, state=None, is_elsewhere=True)
+    return copy
+
+
+def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[Entry]:
+    """`entries` without what data that was saved after them has disproved. Their host may be gone, and record no end."""
+    if status.lost_now is None:
+        return list(entries)
+    saved = status.now - status.lost_now
+    found = []
+    for entry in entries:
+        troubles = tuple(trouble for trouble in entry.troubles if trouble.code != CHANGES_UNSAVED.code)
+        found.append(replace(entry, troubles=troubles, outage=False) if entry.time < saved else entry)
+    return found
+
+
+def _changes_findings(status: ClusterStatus, host: HostState) -> list[Finding]:
+    until = status.changes_saved_until
+    if until is None or not status.has_old_changes or not host.kept_changes:
+        return []
+    finding = unsaved_changes.unsaved_finding(status.cluster, until, host.kept_changes, status.now)
+    return [_as_note_if(finding, is_advice=finding.code in host.accepted_codes)]
 
 
 def future_finding(place: str, backup: str, time: datetime, now: datetime) -> Finding:
@@ -324,8 +390,10 @@ def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> 
     if last is None or last.promise is None or len(last.promise.repositories) < ENOUGH_COPIES:
         return {}
     if any(copy.place.system for copy in copies):  # backstay.toml describes them, and has the promise of today
-        return {}
-    own = (trouble for trouble in last.troubles if trouble.repository and trouble.code in _OF_ONE_REPOSITORY)
+        elsewhere = {copy.name for copy in copies if copy.is_elsewhere}
+        own = [trouble for trouble in last.troubles if trouble.repository in elsewhere and not trouble.cause]
+    else:
+        own = [trouble for trouble in last.troubles if trouble.repository and trouble.code in _OF_ONE_REPOSITORY]
     return {
         _recorded_finding(last, trouble.repository, trouble.code): Cause(trouble.code, last.host) for trouble in own
     }
@@ -338,7 +406,8 @@ def _recorded_finding(verdict: Entry, subject: str, code: str) -> Finding:
     )
 
 
-def _storage_findings(status: ClusterStatus) -> list[Finding]:
+def _storage_findings(status: ClusterStatus, deadline: datetime | None) -> list[Finding]:
+    """The next backup is not late before `deadline`, whatever the present RPO is."""
     cluster, promised, copies, now = status.cluster, status.promised, status.copies, status.now
     found = [finding for copy in copies if copy.state is not None for finding in copy.state.breaks]
     newest = _newest(copies)
@@ -351,7 +420,8 @@ def _storage_findings(status: ClusterStatus) -> list[Finding]:
         where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
         backup = "current backup" if any(state.last_written for state in states) else "backup"
         found.append(NOTHING_SAVED.at(cluster, f"there is no {backup} {where}"))
-    found += _rpo_findings(status)
+    if deadline is None or now > deadline:
+        found += _rpo_findings(status)
     if promised is not None:
         found += [*_drill_findings(status, promised), *_copies_missing(status, promised)]
     return found
@@ -458,6 +528,8 @@ def is_current(own: datetime | None, newest: datetime | None, interval: timedelt
 def _copy_findings(
     copy: CopyStatus, promised: Promised | None, newest: datetime | None, now: datetime
 ) -> list[Finding]:
+    if copy.is_elsewhere:
+        return [COPY_ELSEWHERE.at(copy.name, f"{copy.location} is not on this machine")]
     if copy.failure is not None:
         tampered = copy.failure.kind.exit_status in (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
         if tampered:

@@ -95,6 +95,14 @@ COPY_UNREACHABLE = declare(
     Severity.WARNING,
     "The backups in one repository could not be read.",
     "check the location of the repository in backstay.toml, the credentials and the network",
+    Route(explained_by=(Alert.ARCHIVE,)),
+)
+COPY_ELSEWHERE = declare(
+    "copy-elsewhere",
+    Severity.NOTE,
+    "This machine makes no backups of the cluster, and lacks the directory of one repository. That is usual for a disk of "
+    "another host. Its state is unknown here, but the troubles that its host has recorded are shown.",
+    "to see this repository, run `backstay status` on a host that makes the backups",
 )
 COPY_TAMPERED = declare(
     "copy-tampered",
@@ -151,7 +159,7 @@ UNIT_FAILED = declare(
     "unit-failed",
     Severity.WARNING,
     "systemd could not start the unit that makes the backups, or has ended it.",
-    "read the reason in the journal of the unit",
+    "remove the cause; the next run then makes a backup, which ends this warning. The journal of the unit has the details",
 )
 HOST_SILENT = declare(
     "host-silent",
@@ -174,6 +182,15 @@ ARCHIVE_BEHIND = declare(
     "newest changes could be lost too.",
     "on the host that makes the backups, look at the service that runs `backstay run` or `backstay archive`: "
     "start the service if it has stopped, otherwise read its log",
+    Route(Alert.ARCHIVE),
+)
+CHANGES_UNSAVED = declare(
+    "changes-unsaved",
+    Severity.WARNING,
+    "With `keep_changes`, each run saves etcd's changes, but no repository has received them for an hour. If the cluster were "
+    "lost now, the changes of that time would be lost too.",
+    "run `backstay run --now --cluster NAME`, which saves them, or prints the error. If the runs do not start by themselves, "
+    "run `sudo backstay deploy systemd --start`",
     Route(Alert.ARCHIVE),
 )
 ARCHIVE_FAILING = declare(

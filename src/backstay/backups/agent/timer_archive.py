@@ -6,7 +6,7 @@
     meanwhile     go on during a long backup or drill, while no timer starts another run
 
 This is a default, so it must never make things worse. Whatever fails is only noted in the report of its repository, which `status`
-shows. It changes no exit status, and sends no alert.
+shows. `unsaved_changes` makes it a trouble only after an hour.
 """
 
 from __future__ import annotations

@@ -27,6 +27,7 @@ from backstay.backups.agent.alerts import (
     MAINTENANCE,
     PROMISES,
     RETENTION,
+    STALLED_ARCHIVE,
     Topic,
     open_problems,
 )
@@ -35,7 +36,14 @@ from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.agent.status_findings import HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, UNIT_FAILED
+from backstay.backups.agent.status_findings import (
+    CHANGES_UNSAVED,
+    HOST_SILENT,
+    REVOKE_SILENT,
+    RTO_BREACHED,
+    RUN_KILLED,
+    UNIT_FAILED,
+)
 from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.errors.findings import Alert, Finding, Severity, route_of
 from backstay.errors.suggest import OWN, advice, in_a_row, suggest
@@ -187,7 +195,7 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]
 def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Collection[str]) -> Trouble:
     """The troubles of the verdict that no other alert covers. Those whose keys are in `told` stay until they end."""
     is_failing = BACKUPS in open_topics or any(_routed_to(Alert.BACKUPS, status.findings))
-    open_alerts = {_ALERT_OF.get(topic) for topic in open_topics}
+    open_alerts = {Alert.ARCHIVE if topic is STALLED_ARCHIVE else _ALERT_OF.get(topic) for topic in open_topics}
 
     def is_reported(problem: Problem) -> bool:
         route = route_of(problem.code)
@@ -196,7 +204,18 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Coll
         is_explained = is_failing or not open_alerts.isdisjoint(route.explained_by)
         return problem.key in told or route.is_urgent or not is_explained
 
-    return Trouble.of(filter(is_reported, problems_of(status)))
+    unread = [copy.name for copy in status.copies if copy.state is None]
+    is_blind = len(unread) == len(status.copies)
+    return Trouble.of(filter(is_reported, problems_of(status)), [*unread, ""] if is_blind else unread)
+
+
+def of_unsaved_changes(status: ClusterStatus) -> Trouble | None:
+    """The changes that no repository has. A backup does not end this trouble: only an archive that works again does."""
+    for finding in status.findings:
+        if finding.code == CHANGES_UNSAVED.code:
+            is_accepted = finding.severity is Severity.NOTE
+            return Trouble(is_switched_off=True) if is_accepted else Trouble.of([Problem.of_finding(finding)])
+    return Trouble() if any(not report.paused for report in status.kept_changes.values()) else None
 
 
 def of_held_breaks(status: ClusterStatus) -> Trouble:

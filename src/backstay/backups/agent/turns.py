@@ -99,7 +99,7 @@ class Turns:
 
         def put(copy: RepositoryCopy) -> None:
             with copy.opened() as repository:
-                heartbeat = Heartbeat(time=now, saved=memory.of(copy.name).own, alerts=sent)
+                heartbeat = Heartbeat(time=now, saved=memory.of(copy.name).own, alerts=sent, rpo=self._promised.rpo)
                 TurnNotes(repository, copy.cluster).put_heartbeat(heartbeat, copy.state_of(repository).signing_key())
 
         self._in_each(put, [name for name, shared in self._shared.items() if may_join or shared.own is not None])
@@ -114,10 +114,14 @@ class Turns:
         own = [shared.own.time for shared in self._shared.values() if shared.own is not None]
         if not own:
             return [] if self._read and self._read.keys() == self._copies.keys() else None
-        longest = max(self._promised.rpo * 1.5, _SHORTEST_SILENCE)
         # Only a host that was there can miss another one: all of them may have been off.
         missed = (other for other in self._newest_of_others() if max(own) - other.time > self._promised.interval / 2)
-        return [other for other in missed if now - other.time > longest]
+        return [other for other in missed if now - other.time > self._longest_silence(other)]
+
+    def _longest_silence(self, other: Heartbeat) -> timedelta:
+        """A host is judged by the schedule that it had, so that a shorter one on this host does not make it silent."""
+        rpo = max(self._promised.rpo, other.rpo or self._promised.rpo)
+        return max(rpo * 1.5, _SHORTEST_SILENCE)
 
     @property
     def _shared(self) -> Mapping[str, _Shared]:

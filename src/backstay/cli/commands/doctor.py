@@ -160,7 +160,15 @@ def command(
         from backstay.cli.commands.doctor_hosts import examine_hosts
 
         return examine_hosts(
-            call, host_names, checks, connection, skipped=skipped, data_dir=data_dir, fix=fix, cause=cause
+            call,
+            host_names,
+            checks,
+            connection,
+            skipped=skipped,
+            data_dir=data_dir,
+            upgrade_to=before_upgrade,
+            fix=fix,
+            cause=cause,
         )
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment)) if snapshot or data_dir else host_to_examine(connection, environment)

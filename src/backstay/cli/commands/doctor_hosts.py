@@ -62,11 +62,14 @@ def examine_hosts(
     *,
     skipped: tuple[str, ...],
     data_dir: Path | None,
+    upgrade_to: str,
     fix: bool,
     cause: str,
 ) -> int:
     """Show the diagnosis, after the repairs if there are any. Returns the exit status."""
-    refuse_other_options(("--only", "--skip", "--user", "--password", "--data-dir", "--fix", "--cause"))
+    refuse_other_options(
+        ("--only", "--skip", "--user", "--password", "--data-dir", "--fix", "--cause", "--before-upgrade")
+    )
     connection = ask_password(connection)
     names, login = tuple(check.name for check in checks), Login(connection.user, connection.password)
     repairs: list[HostRepair] = []
@@ -80,7 +83,7 @@ def examine_hosts(
             repairs = confirm_and_repair(
                 call, hosts, plan_repairs(hosts, list(hosts.connected), request), request, progress
             )
-        diagnosis = diagnose_cluster(hosts, names, login, data_dir, skipped)
+        diagnosis = diagnose_cluster(hosts, names, login, data_dir, skipped, upgrade_to)
     if fix and not repairs:
         report_no_repair(call, cause, diagnosis.cause, has_repair=any(row.repair for row in diagnosis.hosts))
     return show_diagnosis(call, diagnosis, repairs)
@@ -168,7 +171,9 @@ def _problem(row: HostDiagnosis) -> str:
 
 def _remedy_of_warning(diagnosis: ClusterDiagnosis) -> str:
     warning = main_warning(finding for row in diagnosis.hosts for finding in row.findings)
-    return warning.remedy if warning is not None and diagnosis.cause == NONE else ""
+    if warning is None or diagnosis.cause != NONE or suggests(diagnosis.next_command, "deploy"):
+        return ""
+    return warning.remedy
 
 
 def _main_warning(diagnosis: ClusterDiagnosis) -> str:

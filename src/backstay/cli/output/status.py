@@ -9,7 +9,7 @@ from backstay import errors
 from backstay.backups.agent.alert_receivers import NO_ALERT
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.status import ClusterStatus, CopyStatus
-from backstay.backups.agent.status_findings import ATTEMPT_FAILED
+from backstay.backups.agent.status_findings import ATTEMPT_FAILED, CHANGES_UNSAVED
 from backstay.backups.agent.status_summary import (
     beside_backups,
     has_outage,
@@ -19,6 +19,7 @@ from backstay.backups.agent.status_summary import (
     retirement_text,
     worst_first,
 )
+from backstay.backups.agent.unsaved_changes import LONGEST_PAUSE, pauses
 from backstay.cli.output.backups import level_text
 from backstay.cli.output.deletions import deletions_text, largest_deletions
 from backstay.cli.output.events import event_text
@@ -156,6 +157,11 @@ def _verdict(cluster: ClusterStatus) -> Iterator[str]:
         return
     age = age_text(max(cluster.now - cluster.newest, timedelta()))
     unchecked = " Without backstay.toml, any age counts as OK." if cluster.rpo is None else ""
+    is_accepted = any(finding.code == CHANGES_UNSAVED.code for finding in cluster.findings)
+    if cluster.has_old_changes and cluster.changes_saved_until is not None and not is_accepted:
+        until = moment(cluster.changes_saved_until)
+        yield f"The last backup is {age} old. Only a host with the timer knows whether etcd has changed since {until}."
+        return
     verdict = "The backups are OK" if needs_attention(cluster) else "OK"
     yield f"{verdict}: the last backup is {age} old.{unchecked}{_saved_changes(cluster)}"
 
@@ -165,7 +171,7 @@ def _saved_changes(cluster: ClusterStatus) -> str:
     if cluster.archived is None or all(report.paused for report in cluster.kept_changes.values()):
         return ""
     age = max(cluster.now - cluster.archived, timedelta())
-    return f" Changes are saved up to {age_text(age)} ago." if age < timedelta(hours=1) else ""
+    return f" Changes are saved up to {age_text(age)} ago." if age < LONGEST_PAUSE else ""
 
 
 def _etcd_lines(cluster: ClusterStatus) -> Iterator[str]:
@@ -219,21 +225,27 @@ def _next_backup(cluster: ClusterStatus) -> str:
 
 
 def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str, str]]:
-    if cluster.archived is not None:
+    if cluster.archived is not None and _loss(cluster) is None:
         yield "Changes", f"saved up to {moment(cluster.archived)}; each is kept for at least {span_text(kept)}"
-    paused: dict[str, list[str]] = {}
-    for name, report in cluster.kept_changes.items():
-        if report.paused:
-            paused.setdefault(report.paused, []).append(name)
-    for why, names in paused.items():
+    for why, names in pauses(cluster.kept_changes).items():
         yield "Paused", f"no changes are saved in {enumerated(names)}: {why}"
 
 
+def _loss(cluster: ClusterStatus) -> Event | None:
+    """The last loss after which etcd has other data. The newer backups and changes are then not those that a person means."""
+    losses = [event for event in cluster.events if event.backup.kind is not None and not event.backup.is_deletion]
+    return losses[-1] if losses else None
+
+
 def _at_risk(cluster: ClusterStatus) -> str:
+    if (loss := _loss(cluster)) is not None:
+        return f"the changes between {moment(loss.last_saved)} and the loss"
     if cluster.lost_now is None:
         is_undated = any(copy.state is not None and copy.state.future for copy in cluster.copies)
         return f"unknown, because no backup {'has a known age' if is_undated else 'was found'}"
     limit = "" if cluster.rpo is None else f"; the limit is {span_text(cluster.rpo)} (RPO)"
+    if cluster.promised is not None and cluster.promised.changes_kept is not None:
+        limit = f"; each run saves them, and the limit is {span_text(LONGEST_PAUSE)}"
     return f"the changes of the last {span_text(cluster.lost_now)}{limit}"
 
 
@@ -261,7 +273,7 @@ def _key_use(copies: Sequence[CopyStatus]) -> str:
 def _row(copy: CopyStatus, *, verbose: bool) -> Sequence[object]:
     name = f"{copy.name} ({copy.place.site})" if copy.place.site else copy.name
     if copy.state is None:
-        return (name, "does not answer", "?")
+        return (name, "not on this machine" if copy.is_elsewhere else "does not answer", "?")
     newest = "-" if copy.state.newest is None else time_cell(copy.state.newest)
     verified = copy.state.verified
     if verified is not None and verified.point != copy.state.point and not verbose:

@@ -23,6 +23,7 @@ from backstay.etcd.stored_hashes import compare_hashes, hashes_of_earlier_compac
 from backstay.host import Host
 from backstay.host.discovery import Installation, discover
 from backstay.host.discovery.urls import ADVERTISED, host_of, urls_of
+from backstay.host.member.find import read_log_in_time
 from backstay.https.loopback import is_loopback
 from backstay.runtime.clock import Clock
 from backstay.snapshot.hash_history import HashHistory, HashHistoryFile
@@ -48,6 +49,14 @@ def gather_for_watch(options: ConnectionOptions, samples: tuple[Sample, ...], ho
     seen = {certificate.path for certificate in facts.certificates}
     own = (read(CertificatePaths(what, Path(file))) for what, file in used.items() if file and Path(file) not in seen)
     return replace(facts, certificates=(*facts.certificates, *own), vitals=vitals.take_vitals(facts, host, clock))
+
+
+def last_words(facts: Facts, host: Host) -> str:
+    """How the etcd of this host has ended; empty if it runs, or if that is unknown."""
+    if facts.installation is None or facts.etcd_processes:
+        return ""
+    log = read_log_in_time(host, facts.installation)
+    return "" if log is None else log.last_words
 
 
 def compare_members(facts: Facts, state: Path, clock: Clock) -> HashHistory:

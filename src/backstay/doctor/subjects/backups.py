@@ -16,6 +16,7 @@ from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.history.events import joined
 from backstay.history.holds import Suspicion, suspicion_finding
+from backstay.text.plural import enumerated
 
 _MOST_NAMED = 5
 OLD = timedelta(hours=26)
@@ -27,6 +28,13 @@ NO_BACKUP = declare(
     "No backup of this cluster was found on this host. Without a backup, lost data cannot be restored.",
     "save a backup now with `sudo backstay snapshot save FILE`; if you have backups in another directory, run doctor "
     "with --backups DIR",
+)
+TIMER_MISSING = declare(
+    "timer-missing",
+    Severity.WARNING,
+    "Other hosts of this cluster are set up for backups, but this one is not. It takes no turns, and cannot make the backups "
+    "when they are down.",
+    "run `backstay deploy systemd --hosts LIST --start`, where LIST has all hosts",
 )
 BACKUP_OLD = declare(
     "backup-old",
@@ -143,12 +151,7 @@ def backups(facts: Facts) -> Iterator[Finding]:
             )
     own, newest = facts.own_backups, facts.newest_backup
     if not own and not facts.repositories and not facts.last_backups:
-        others = (
-            f"only backups of other clusters were found, for example {file.path} (cluster {file.cluster})"
-            for found in facts.backups
-            for file in found.files
-        )
-        yield NO_BACKUP.at("this host", next(others, "no backup in the usual directories"))
+        yield _without_backup(facts)
     if own and own[-1].problem:
         yield BACKUP_INVALID.at(str(own[-1].path), own[-1].problem)
     if (
@@ -163,6 +166,32 @@ def backups(facts: Facts) -> Iterator[Finding]:
         )
     if not facts.repositories:
         yield from _age(facts)
+
+
+def _without_backup(facts: Facts) -> Finding:
+    """Backups belong to the cluster. So a host that has none says what it knows about the other hosts."""
+    if facts.hosts_with_setup:
+        deploy = suggest(OWN, "backstay deploy systemd --hosts {} --start", ",".join(facts.host_names))
+        evidence = f"it has no backstay.toml and no timer, unlike {enumerated(facts.hosts_with_setup)}"
+        return TIMER_MISSING.at("this host", evidence, remedy=advice("run `{}`", deploy))
+    files = [file for found in known(facts.backups) for file in found.files]
+    evidence = "no backup in the usual directories"
+    if files:
+        evidence = (
+            f"only backups of other clusters were found, for example {files[0].path} (cluster {files[0].cluster})"
+        )
+    others = [peer.name for peer in facts.peers if peer.name]
+    if not others or facts.host_names or facts.installation is None:
+        return NO_BACKUP.at("this host", evidence)
+    ask = suggest(OWN, "backstay doctor --hosts {}", ",".join(sorted({facts.installation.name, *others})))
+    remedy = advice(
+        "`{}` shows whether they do, and how this host gets its timer. If they do not, {}",
+        ask,
+        advice(NO_BACKUP.remedy),
+    )
+    return NO_BACKUP.at(
+        "this host", f"{evidence}; whether {enumerated(others)} make backups is unknown here", remedy=remedy
+    )
 
 
 def _unheld_suspicion(facts: Facts) -> Iterator[Finding]:

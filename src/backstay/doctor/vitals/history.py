@@ -16,6 +16,7 @@ from statistics import median
 from backstay.doctor.vitals.counters import Period, Reading, period_until
 from backstay.doctor.vitals.member import HOUR
 from backstay.doctor.vitals.symptoms import slow_syncs
+from backstay.durable.notes import read_note
 from backstay.text.times import age_text, moment_text
 from backstay.text.typed_json import from_json
 
@@ -66,7 +67,7 @@ class WatchHistory:
 def read_history(file: Path) -> WatchHistory:
     """Empty if the file is missing or damaged: the next samples replace it."""
     try:
-        return from_json(WatchHistory, json.loads(file.read_bytes()), ignores_unknown=True)
+        return from_json(WatchHistory, json.loads(read_note(file)), ignores_unknown=True)
     except (OSError, ValueError):
         return WatchHistory()
 

@@ -93,6 +93,8 @@ class Entry:
     """Of a recovery: the time of the last discarded write, if it is known."""
     promise: Promise | None = None
     troubles: tuple[RecordedTrouble, ...] = ()
+    outage: bool = False
+    """Of a verdict: whether its host has found no member of etcd serving, in several runs."""
 
 
 def retirement(time: datetime, new_name: str = "") -> Entry:

@@ -9,6 +9,7 @@ import contextlib
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -18,6 +19,7 @@ from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, read_rece
 from backstay.backups.agent.alerts import read_etcd_health
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.due import plans_of
+from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
@@ -45,7 +47,7 @@ from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.saved_states import naming_last_states
 from backstay.resolve.status.keys_on_host import keys_on_host
 from backstay.resolve.status.rebuilt_host import unstarted_backups
-from backstay.resolve.status.timer import TIMER_REMOVED, timer_note
+from backstay.resolve.status.timer import TIMER_REMOVED, has_timer, timer_note
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.hash_history import read_differences
@@ -128,14 +130,16 @@ def cluster_status(
     ]
     newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
     next_start = None
-    if any(copy.runs for copy in memory.copies.values()):
+    has_run = any(copy.runs for copy in memory.copies.values())
+    if has_run:
         plans = plans_of(promise, {copy.name: memory.of(copy.name) for copy in copies}, now)
         next_start = min(plan.start for plan in plans.values())
     elif newest is not None:
         next_start = newest + promise.interval if promise.schedule is None else promise.schedule.after(newest)
     unstarted = [] if is_own_run else unstarted_backups(cluster, wiring.access, newest, promise.interval)
     timer = None if is_own_run else timer_note(cluster, wiring.access, newest, promise.interval)
-    if unstarted or (timer is not None and timer.code == TIMER_REMOVED.code):
+    is_timer_removed = timer is not None and timer.code == TIMER_REMOVED.code
+    if unstarted or is_timer_removed:
         next_start = None
     is_running = not is_own_run and journal.is_running
     host = HostState(
@@ -144,22 +148,37 @@ def cluster_status(
         reports=read_reports(wiring.access.state_directory, cluster.name),
         is_running=is_running,
         differences=read_differences(wiring.access.state_directory),
+        kept_changes={} if is_timer_removed else kept_changes(cluster, wiring.access.state_directory),
+        etcd=_etcd_health(cluster, wiring.access.state_directory),
+        accepted_codes=cluster.accept_warnings,
+        configured=_time_of_configuration(wiring.access),
+        is_observer=not (is_own_run or has_run or unstarted or has_timer(cluster, wiring.access)),
     )
-    etcd = read_etcd_health(wiring.access.state_directory, cluster.name) if cluster.watch else None
     status = judge(cluster.name, promise, statuses, now, next_start, host)
     receivers = list(_receivers(wiring.access))
     return replace(
         status,
         findings=status.findings if timer is None else (*status.findings, timer),
         config=wiring.config,
-        kept_changes=_kept_changes(cluster, wiring.access.state_directory),
-        etcd=etcd if status.retired is None else None,
         has_alert=bool(receivers) if wiring.access.configuration is not None else None,
         undelivered=tuple(read_undelivered(wiring.access.state_directory, receivers)),
     )
 
 
-def _kept_changes(cluster: Cluster, state: Path) -> dict[str, status_files.ArchiveReport]:
+def _etcd_health(cluster: Cluster, state: Path) -> EtcdHealth | None:
+    """Without the watch, a run still notes that etcd has not answered."""
+    health = read_etcd_health(state, cluster.name)
+    return health if cluster.watch or (health is not None and health.has_outage) else None
+
+
+def _time_of_configuration(access: Access) -> datetime | None:
+    with contextlib.suppress(OSError, errors.BackstayError):
+        return datetime.fromtimestamp(access.configuration_file().stat().st_mtime, UTC)
+    return None
+
+
+def kept_changes(cluster: Cluster, state: Path) -> dict[str, status_files.ArchiveReport]:
+    """What the runs of this host know about the changes in each repository; nothing without `keep_changes`."""
     reports = {} if cluster.tier.changes is None else status_files.read_reports(state, cluster.name)
     return {name: reports[name] for name in cluster.places if name in reports}
 

@@ -32,10 +32,23 @@ TIMER_SLOW = declare(
 _PERIOD = re.compile(r"^OnCalendar=\*-\*-\* \*:0/(\d+):00(?: UTC)?$", re.MULTILINE)
 
 
+def has_timer(cluster: Cluster, access: Access) -> bool:
+    """Whether this host has a timer for `cluster`. Every user can see that."""
+    return any(map(os.path.lexists, _timers(cluster, access)))
+
+
+def _timers(cluster: Cluster, access: Access) -> tuple[Path, Path]:
+    """The timer that `deploy systemd` writes, and the link that enables the one of the packages."""
+    units = access.root / UNITS
+    return (
+        units / f"{deployment_name(cluster.name)}.timer",
+        units / f"timers.target.wants/backstay@{cluster.name}.timer",
+    )
+
+
 def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> Finding | None:
     """Cron or another host may have taken over. So a removal is no news if the `newest` backup is a whole `interval` later."""
-    own = access.root / UNITS / f"{deployment_name(cluster.name)}.timer"
-    packaged = own.parent / f"timers.target.wants/backstay@{cluster.name}.timer"
+    own, packaged = _timers(cluster, access)
     if os.path.lexists(packaged):
         return None
     if os.path.exists(own):

@@ -1,0 +1,92 @@
+"""`backstay status --hosts`: what each host knows about the backups. Only a host sees its own runs, and its own member."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.backups.agent.status import worst_exit_status, worst_status
+from backstay.backups.agent.status_summary import needs_attention, overall_summary
+from backstay.cli.context import Call
+from backstay.cli.options.hosts import connected_hosts, refuse_other_options
+from backstay.cli.output.status import status_text
+from backstay.cli.output.status_fields import as_plain
+from backstay.cli.output.tables import columns, printable
+from backstay.errors import BackstayError, ExitStatus
+from backstay.errors.suggest import OWN, Command, suggest
+from backstay.remote.session import Session
+from backstay.resolve.repositories import Access
+from backstay.resolve.status.configured import configured_statuses
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
+from backstay.text.plural import enumerated, plural
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostStatus:
+    """The answer of one host. `problem` is its most urgent one in a few words; empty if all is well."""
+
+    host: str
+    problem: str
+    exit_status: int
+    text: str = ""
+    clusters: str = "[]"
+    """The JSON of `status` on that host."""
+    has_setup: bool = True
+
+
+def read_status(session: Session, name: str, cluster: str, verbose: bool) -> HostStatus:
+    """Runs on the host: `status` with its backstay.toml. Changes nothing."""
+    file = session.host.path(SYSTEM_CONFIGURATION)
+    if not file.exists():
+        return HostStatus(host=name, problem="no set-up, no timer", exit_status=ExitStatus.WARNINGS, has_setup=False)
+    statuses = configured_statuses([file], cluster, 1.0, Access.from_arguments((), session.environment), session)
+    return HostStatus(
+        host=name,
+        problem="; ".join(overall_summary(status) for status in statuses if needs_attention(status)),
+        exit_status=worst_status(statuses),
+        text=status_text(statuses, verbose=verbose),
+        clusters=json.dumps([as_plain(status) for status in statuses]),
+    )
+
+
+def show_hosts(call: Call, host_names: str, cluster: str) -> int:
+    """Show a row for each host, and the whole status of the worst one. Returns the exit status."""
+    refuse_other_options(("--cluster",))
+    verbose = call.reporting.verbose
+    with call.progress() as progress, connected_hosts(call, host_names, progress) as hosts:
+        answered = hosts.attempt(lambda host: host.call(read_status, host.name, cluster, verbose))
+        answers: Mapping[str, HostStatus | BackstayError] = {**hosts.unreachable, **answered}
+    rows = [_row_of(name, answers[name]) for name in hosts.names]
+    if not any(row.has_setup for row in rows):
+        raise errors.CONFIGURATION_NOT_FOUND.error(
+            f"none of these hosts has {SYSTEM_CONFIGURATION}", where=", ".join(hosts.names)
+        )
+    data = [{"host": row.host, "problem": row.problem or None, "clusters": json.loads(row.clusters)} for row in rows]
+    call.show(data, lambda: _text(rows, hosts.option, verbose=verbose))
+    return worst_exit_status(ExitStatus(row.exit_status) for row in rows)
+
+
+def _row_of(name: str, answer: HostStatus | BackstayError) -> HostStatus:
+    if isinstance(answer, HostStatus):
+        return answer
+    text = printable(f"{answer}\nNEXT: {answer.next_step}")
+    return HostStatus(host=name, problem=f"unknown: {answer.what}", exit_status=ExitStatus.WARNINGS, text=text)
+
+
+def _text(rows: Sequence[HostStatus], hosts_option: Command, *, verbose: bool) -> str:
+    troubled = [row for row in rows if row.problem]
+    headline = f"{len(troubled)} of {len(rows)} hosts {plural(len(troubled), 'has', 'have')} a problem."
+    table = columns(("HOST", "PROBLEM"), [(row.host, row.problem or "none") for row in rows])
+    parts = [headline, table] if troubled else []
+    if lacking := [row.host for row in rows if not row.has_setup]:
+        deploy = suggest(OWN, "backstay deploy systemd {} --start", hosts_option)
+        parts.append(f"To let {enumerated(lacking)} take turns with the backups: {deploy}")
+    with_text = [row for row in rows if row.text]
+    worst = [row for row in with_text if row.problem] or with_text
+    if verbose or troubled:
+        parts += [f"On {row.host}:\n{row.text}" for row in (with_text if verbose else worst[:1])]
+    else:
+        parts += [worst[0].text, f"That is the view of {worst[0].host}. No host reports a problem."]
+    return "\n\n".join(parts)
