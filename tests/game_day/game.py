@@ -190,3 +190,4 @@ class _Game:
     def _fire_timers(self) -> None:
         self._statuses += [result.status for result in self._backups.fire_timers()]
         self._referee.check_runs()
+        self._referee.hear()

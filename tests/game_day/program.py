@@ -79,6 +79,10 @@ class Program:
     ) -> Process:
         return Process(self.address, _request([*words, "-o", "json"], environment, clock_offset, killed_at_sync))
 
+    def screen(self, words: Sequence[str], environment: Mapping[str, str], clock_offset: timedelta) -> Result:
+        """Run a command without `-o json`."""
+        return Process(self.address, _request(words, environment, clock_offset, 0)).wait()
+
     def session(self, environment: Mapping[str, str], clock_offset: timedelta, killed_at_sync: int) -> str:
         """The description of a host for `ssh.py`."""
         request = _request(["--remote-session"], environment, clock_offset, killed_at_sync)

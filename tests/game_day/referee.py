@@ -1,6 +1,7 @@
 """The five checks of a game day. A fault begins with the name of its check.
 
-The referee knows the world, and reads only exit statuses, codes and fields of JSON. So no wording can pass a check.
+The referee knows the world, and reads only exit statuses, codes and fields of JSON. So no wording can pass a check. A sixth
+kind of fault, "words", comes from `tests.support.referee`, which reads the screens and the alerts.
 
 loss    every statement about loss agrees with the ledger, and status 0 means a healthy cluster
 best    the best data that still existed is serving, or was offered
@@ -23,7 +24,10 @@ from tests.game_day.cluster import Cluster, Disk, Serving
 from tests.game_day.ledger import EMPTY, State, spans
 from tests.game_day.program import Result
 from tests.game_day.shell import Shell
+from tests.game_day.stage import GameStage
 from tests.support.hosts.supervised_hosts import Host
+from tests.support.referee.hearing import Referee as WordsReferee
+from tests.support.referee.truth import Speaker, Statement, Truth
 
 
 class Referee:
@@ -31,6 +35,7 @@ class Referee:
         self._cluster, self._shell, self._backups, self._strays = cluster, shell, backups, strays
         self._ledger = cluster.ledger
         self.faults: list[str] = []
+        self._words = WordsReferee(GameStage(cluster, shell, backups), collects=True)
         self._copies: dict[str, State] = {}
         self._offered: set[State] = set()
         self._acknowledged = EMPTY
@@ -43,6 +48,37 @@ class Referee:
         if not condition and fault not in self.faults:
             self.faults.append(fault)
             self._cluster.note(f"FAULT {fault}")
+
+    def _truth(self, **more: Any) -> Truth:
+        cluster = self._cluster
+        serving = [host.name for group in cluster.serving for host in group.hosts]
+        return Truth(hosts=[host.name for host in (*cluster.hosts, *cluster.lost)], serving=serving, **more)
+
+    def hear(self) -> None:
+        """What a host of the clients' cluster says after the timers have fired. Earlier alerts belong to other steps."""
+        main = self._cluster.main
+        if main is None or not self._cluster.case.has_backups:
+            return
+        truth = self._truth(has_lost_data=True if self.before_breaks() else None)
+        self._words.new_alerts()
+        self._words.hear(truth, [main.hosts[0].name], (Speaker.STATUS, Speaker.LOST, Speaker.CONSOLE), runs_timer=False)
+        self._note_false_words()
+
+    def _judge_doctor(self, host: str, report: Mapping[str, Any]) -> None:
+        """Without a `host`, for --hosts: then a host that serves a cluster of its own is as wrong as one that is down."""
+        if report["cause"] != "none" or (host and report["decision"]):
+            return
+        truth, main = self._truth(), self._cluster.main
+        if not host:
+            together = [one.name for one in main.hosts] if main else []
+            truth = Truth(hosts=[one.name for one in self._cluster.hosts], serving=together)
+        said = Statement(speaker=Speaker.DOCTOR, host=host, time=self._shell.now, text=report["sentence"])
+        self._words.judge(said, truth)
+        self._note_false_words()
+
+    def _note_false_words(self) -> None:
+        for fault in self._words.faults:
+            self.require(False, f"words: {fault}")
 
     def take_stock(self) -> None:
         """Note the data that can certainly still be had, before the administrator begins."""
@@ -88,10 +124,8 @@ class Referee:
         self._offered |= self._ledger.at_revision[revision]
 
     def check_diagnosis(self, host: Host, report: Mapping[str, Any]) -> None:
-        if report["cause"] != "none" or report["decision"]:
-            return
-        if (serving := self._cluster.serving_on(host)) is None:
-            self.require(False, f"loss: doctor finds nothing on {host.name}, which does not serve")
+        self._judge_doctor(host.name, report)
+        if report["cause"] != "none" or report["decision"] or (serving := self._cluster.serving_on(host)) is None:
             return
         if any(finding["code"] == "keys-gone" for row in report.get("hosts", [report]) for finding in row["findings"]):
             return  # a fall in the number of keys may be intended, so it is a warning and not a cause
@@ -101,9 +135,7 @@ class Referee:
 
     def check_cluster_diagnosis(self, report: Mapping[str, Any]) -> None:
         """Of `doctor --hosts`, which sees all hosts."""
-        main = self._cluster.main
-        is_whole = main is not None and len(main.hosts) == len(self._cluster.hosts)
-        self.require(is_whole or report["cause"] != "none", "loss: doctor --hosts overlooks a host that is outside")
+        self._judge_doctor("", report)
         self.check_diagnosis(self._cluster.hosts[0], report)
 
     def check_status(self, hosts: Sequence[Host], result: Result) -> None:

@@ -11,7 +11,7 @@ import shlex
 import shutil
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -56,9 +56,7 @@ class Shell:
             environment, killed_at_sync = self._prepare_desk({host: killed_at_sync}), 0
         else:
             environment = self._environment_on(host)
-        if self._cluster.case.has_passwords:
-            environment |= {"BACKSTAY_USER": "root", "BACKSTAY_PASSWORD": PASSWORD}
-        return self._program.start(typed, environment, self._offset, killed_at_sync)
+        return self._program.start(typed, environment | self._login(), self._offset, killed_at_sync)
 
     def finish(self, process: Process) -> Result:
         result = process.wait()
@@ -69,6 +67,17 @@ class Shell:
 
     def type(self, host: Host, *words: object, killed_at_sync: int = 0) -> Result:
         return self.finish(self.start(host, *words, killed_at_sync=killed_at_sync))
+
+    def read(self, host: Host, words: Sequence[str]) -> str:
+        """The screen of a command on `host`, as a person reads it."""
+        self._cluster.note(f"{self.now:%m-%d %H:%M:%S} {host.name}$ backstay {shlex.join(words)}")
+        self._redate()
+        result = self._program.screen(words, self._environment_on(host) | self._login(), self._offset)
+        self._cluster.note("\n".join(f"    {line}" for line in (result.err + result.out).splitlines()))
+        return result.out + result.err
+
+    def _login(self) -> dict[str, str]:
+        return {"BACKSTAY_USER": "root", "BACKSTAY_PASSWORD": PASSWORD} if self._cluster.case.has_passwords else {}
 
     def inspect(self, *words: object) -> Result:
         """Run a command with the key on another machine, so that no host learns anything from it."""

@@ -1,4 +1,4 @@
-"""Three short lives of an installation (`tests/support/life`). `make soak` has the long ones."""
+"""Short lives of an installation (`tests/support/life`). `make soak` has the long ones."""
 
 from __future__ import annotations
 
@@ -19,6 +19,8 @@ LIVES = {
     ),
     "three-hosts": Plan(setup=Setup(hosts=3, has_passwords=True), events=("destroyed-database",)),
     "upgraded": Plan(setup=Setup(hosts=3, far="bucket"), events=("upgrade",)),
+    "maintenance": Plan(setup=Setup(), events=tuple(events.MAINTENANCE)),
+    "rolling-maintenance": Plan(setup=Setup(hosts=3), events=tuple(events.MAINTENANCE)),
 }
 
 

@@ -38,8 +38,10 @@ def play(case: Case, run: Run) -> Result:
         outage.begin()
         referee = Referee(outage)
         try:
+            referee.hear()
             Administrator(outage, referee, transcript).work()
             referee.check_end()
+            referee.hear()
         except GiveUp as reason:
             referee.misses.append(str(reason))
     return Result(

@@ -5,11 +5,17 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
 from tests.outages.cases import Injected
 from tests.outages.cluster import LATER, SAVED
 from tests.outages.faults import Repair
 from tests.outages.outage import Outage
+from tests.outages.stage import BACKUP_HOST, OutageStage
+from tests.support.referee.advice import essence, refusal_in
+from tests.support.referee.hearing import Referee as WordsReferee
+from tests.support.referee.sentences import false_sentences
+from tests.support.referee.truth import Speaker, Statement, Truth
 
 STEPS_PER_FAULT = 3
 OF_A_BUSY_MACHINE = ("checks-unfinished", "process-starved", "slow-disk", "slow-network", "sync-critical")
@@ -22,7 +28,8 @@ _OF_A_START = (
     "quorum-lost",
     "etcd-not-running",
 )
-_ERROR = re.compile(r"^(?:Error: |Traceback |warning: nothing was changed).*", re.MULTILINE)
+_EXCUSED = ("component-stuck",)
+"""A recovery that has done its work may wait in vain for a program with another fault. That is no refusal."""
 
 
 class GiveUp(Exception):
@@ -44,7 +51,7 @@ class Diagnosis:
     @property
     def essence(self) -> tuple[str, ...]:
         """What the screen says, without times and counts."""
-        return self.host, self.cause, re.sub(r"(?<!cp)\d+", "", self.sentence), self.decision, self.next_line
+        return self.host, self.cause, essence(self.sentence), self.decision, self.next_line
 
 
 class Referee:
@@ -57,6 +64,7 @@ class Referee:
         self.diagnoses: list[Diagnosis] = []
         self.steps = 0
         self._problem = ""
+        self._words = WordsReferee(OutageStage(outage.cluster), collects=True)
 
     def is_content(self) -> bool:
         """Whether the cluster works, and has every acknowledged key that no fault has destroyed."""
@@ -81,9 +89,18 @@ class Referee:
         if not self.diagnoses and not self.named_by(diagnosis):
             self.misses.append("the first screen names no fault")
         is_unchanged = self._is_unchanged(diagnosis)
+        self._check_all_clear(diagnosis)
         self.diagnoses.append(diagnosis)
         if is_unchanged:
             raise GiveUp(f"a screen returns unchanged ({diagnosis.cause}), and {self._problem}")
+
+    def _check_all_clear(self, diagnosis: Diagnosis) -> None:
+        """It is asked only during the outage. A host without the API server cannot see that kubectl fails."""
+        has_api_server = any(host.name == diagnosis.host for host in self._outage.cluster.api_hosts)
+        is_down = "kubectl" in self._problem or "API server" in self._problem
+        truth = Truth(hosts=self._outage.cluster.names, kubectl_works=False if has_api_server and is_down else None)
+        said = Statement(speaker=Speaker.DOCTOR, host=diagnosis.host, time=datetime.now(UTC), text=diagnosis.screen)
+        self.misses += false_sentences(said, truth)
 
     def check_step(self, diagnosis: Diagnosis, *, is_possible: bool, mended: Sequence[Injected]) -> None:
         if not is_possible:
@@ -97,9 +114,25 @@ class Referee:
         self.steps += 1
 
     def check_command(self, line: str, screen: str) -> None:
-        """A recovery that has done its work may wait in vain for a program with another fault. That is no refusal."""
-        if "backstay" in line and (error := _ERROR.search(screen)) and "code: component-stuck" not in screen:
-            raise GiveUp(f"`{line}` refuses: {error[0]}")
+        if "backstay" in line and (refusal := refusal_in(screen, _EXCUSED)):
+            raise GiveUp(f"`{line}` refuses: {refusal}")
+
+    def hear(self) -> None:
+        """What the timer, `status` and the console say about the present state, on the one host that has a set-up."""
+        cluster = self._outage.cluster
+        if any(host.name == BACKUP_HOST for host in cluster.hosts):
+            before = self._truth()
+            heard = self._words.hear(
+                Truth(hosts=cluster.names), [BACKUP_HOST], (Speaker.STATUS, Speaker.LOST, Speaker.CONSOLE)
+            )
+            if before == self._truth():  # otherwise a program has started or ended meanwhile
+                for said in heard:
+                    self._words.judge(said, before)
+            self.misses += [fault for fault in self._words.faults if fault not in self.misses]
+
+    def _truth(self) -> Truth:
+        cluster = self._outage.cluster
+        return Truth(hosts=cluster.names, serving=[host.name for host in cluster.hosts if cluster.served_by(host)])
 
     def check_end(self) -> None:
         """Only a member whose fault needs it may get other data, unless the majority is lost."""

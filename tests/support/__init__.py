@@ -11,5 +11,6 @@ services    outside services and their stand-ins: blob stores, key services and 
 faults      disks, connections and other writers that go wrong at a chosen moment
 hosts       hosts on scratch roots, their supervisors, and the ways to reach them
 incidents   outages for `doctor` and `recover`: as facts, as a model, and on real etcd
+referee     judges all that backstay says in a story
 kubernetes  whole clusters and API servers, with objects, controllers and clients
 """

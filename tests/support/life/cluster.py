@@ -88,6 +88,10 @@ class Cluster:
         for machine in self.members:
             eventually(lambda on=machine: _etcdctl(on, "endpoint health").status == 0, f"{machine.name} has no etcd")
 
+    def serving(self) -> list[str]:
+        """The names of the members that answer a linearizable read."""
+        return [machine.name for machine in self.members if _etcdctl(machine, "endpoint health").status == 0]
+
     def await_disconnect(self) -> None:
         """Wait until the two remaining members are connected only to each other. They have the real clock."""
 

@@ -13,7 +13,7 @@ from contextlib import AbstractContextManager, contextmanager
 from tests.support.hosts.kubelet import DATA, MANIFESTS
 from tests.support.life.client import KINDS, NAMESPACES
 from tests.support.life.installation import OLD_FILES, Installation
-from tests.support.life.machine import CAPTURED, Machine, process_tree, read_screen
+from tests.support.life.machine import CAPTURED, Machine, eventually, process_tree, read_screen
 from tests.support.life.site import NAS, SAFE, SHARE
 from tests.support.life.user import KEY, VARIABLES
 
@@ -120,6 +120,47 @@ def upgrade(life: Installation) -> None:
     if not life.setup.has_archive:
         life.user.add_setting('keep_changes = "7d"')
     life.deploy()
+
+
+def reboot(life: Installation) -> None:
+    """One machine after the other is off for eight minutes. Its timer fires again before etcd has started."""
+    for machine in life.cluster.members:
+        life.site.tell(f"{machine.name} reboots")
+        systemd = life.site.systemd[machine.name]
+        systemd.systemctl(["stop", "kubelet"])
+        machine.do("pkill --signal KILL --exact kube-apiserver || true; pkill --exact etcd")
+        eventually(lambda on=machine: not on.do("pgrep --exact etcd || true"), "etcd does not end")
+        life.user.let_timers_fire(2, 2, 2, off=machine)
+        life.user.let_timers_fire(2)
+        systemd.systemctl(["start", "kubelet"])
+        _await_member(life)
+
+
+def upgrade_members(life: Installation) -> None:
+    """As `kubeadm upgrade` does, one machine after the other: each etcd is away for two runs of the timers."""
+    for machine in life.cluster.members:
+        life.site.tell(f"The etcd of {machine.name} is upgraded")
+        manifest = life.cluster.stop(machine, "etcd")
+        life.user.let_timers_fire(2, 2)
+        machine.write(f"{MANIFESTS}/etcd.yaml", manifest, 0o600)
+        _await_member(life)
+
+
+def _await_member(life: Installation) -> None:
+    life.cluster.await_etcd()
+    life.cluster.await_api_servers()
+    life.let_client_write()
+    life.user.let_timers_fire(2)
+
+
+def lose_share_briefly(life: Installation) -> None:
+    """For ten minutes, the NAS is not mounted."""
+    for machine in life.cluster.members:
+        machine.do(f"mount -t tmpfs -o mode=755 none {NAS}")
+    life.user.let_timers_fire(2, 2, 2, 2, 2)
+    for machine in life.cluster.members:
+        machine.do(f"umount {NAS}")
+    life.user.let_timers_fire(2)
 
 
 def kill_runs(life: Installation) -> None:
@@ -261,6 +302,17 @@ ORDINARY: dict[str, Callable[[Installation], None]] = {
     "defragmentation": defragment,
     "upgrade": upgrade,
 }
+MAINTENANCE: dict[str, Callable[[Installation], None]] = {
+    "reboots": reboot,
+    "rolling-upgrade": upgrade_members,
+    "share-away-briefly": lose_share_briefly,
+}
+"""Ordinary events that take many runs of the timers. Only written plans have them."""
+BROKEN_BY: dict[str, dict[str, object]] = {
+    "storage-away": {"backups_work": False},
+    "overwritten-key": {"backups_work": False},
+}
+"""What the referee cannot see for itself during an accident."""
 ACCIDENTS: dict[str, Callable[[Installation], AbstractContextManager[None]]] = {
     "deleted-namespace": deleted_namespace,
     "cut-off-member": cut_off_member,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import random
 from datetime import datetime, timedelta
+from typing import Any
 
 from tests.support.hosts.kubelet import MANIFESTS
 from tests.support.life.client import FAILURES, KINDS, NAMESPACES, ApiServer, Client
@@ -13,7 +14,10 @@ from tests.support.life.footprint import MARK
 from tests.support.life.machine import Machine, eventually
 from tests.support.life.plans import UPGRADE, Plan
 from tests.support.life.site import NAS, SAFE, SHARE, Site
+from tests.support.life.stage import LifeStage
 from tests.support.life.user import CONFIGURATION, User, require
+from tests.support.referee.hearing import Referee
+from tests.support.referee.truth import Truth
 
 SHOP = {(kind, f"item-{number}"): number for kind in KINDS for number in range(30)}
 """The objects of the namespace `shop`, which nobody changes."""
@@ -32,6 +36,7 @@ class Installation:
         self.client = Client(self.cluster.api_servers, lambda: site.now)
         self.user = User(self.cluster, site, self.client)
         self.user.checks_footprint = UPGRADE not in plan.events
+        self.referee = Referee(LifeStage(site, self.user))
         self.near = f"{SHARE}/backups" if plan.setup.hosts > 1 else "/mnt/backups"
         self.far = site.bucket.address if plan.setup.far == "bucket" else f"{NAS}/etcd"
         self.cluster.start()
@@ -55,6 +60,15 @@ class Installation:
         return self.api_server.call("POST", f"{_ACCOUNTS}/robot/token", {"spec": {"expirationSeconds": 86_400}})[
             "status"
         ]["token"]
+
+    def hear(self, *, is_accident: bool, **known: Any) -> None:
+        """Let the referee judge a run of the timers, and the screens of one member. It is `known` what an accident has broken."""
+        self.referee.new_alerts()  # they belong to earlier steps
+        ordinary = {} if is_accident else {"has_lost_data": False, "full_disks": ()}
+        serving = self.cluster.serving()
+        truth = Truth(hosts=self.site.names, serving=serving, **ordinary, **known)
+        down = [machine.name for machine in self.cluster.members if machine.name not in serving]
+        self.referee.hear(truth, down[:1] or [self.cluster.members[0].name])
 
     def let_client_write(self) -> None:
         earlier = self.client.writes

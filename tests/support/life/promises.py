@@ -1,4 +1,5 @@
-"""Plays a plan, and holds backstay to four promises. Only exit statuses, alerts, files and the answers of Kubernetes count.
+"""Plays a plan, and holds backstay to four promises. Exit statuses, alerts, files and the answers of Kubernetes count.
+After each event, the referee of `tests.support.referee` also judges what backstay says.
 
 1. OK is true: after `status` has ended with 0, all machines may be destroyed.
 2. Every alarm has an end, after at most three pasted commands and the next run.
@@ -64,12 +65,13 @@ def _play(life: Installation, event: str) -> None:
         life.user.sleep()
         life.user.sleep()
     earlier = len(life.site.alerts)
-    if event in events.ORDINARY:
-        events.ORDINARY[event](life)
+    if event in events.ORDINARY | events.MAINTENANCE:
+        (events.ORDINARY | events.MAINTENANCE)[event](life)
         if event == UPGRADE:
             life.accept_keys_elsewhere()
             earlier = len(life.site.alerts) if life.user.keeps_keys_elsewhere else earlier
         life.user.sleep()
+        life.hear(is_accident=False)
         require(not life.user.find_alarms(), f"ordinary life is not silent: an alarm after {event}")
         require(not _has_alerted(life, earlier), f"ordinary life is not silent: an alert after {event}")
     elif event == "lost-machine" and life.setup.hosts == 1:
@@ -80,6 +82,7 @@ def _play(life: Installation, event: str) -> None:
     else:
         with events.ACCIDENTS[event](life):
             require(_has_alerted(life, earlier), f"there was no alert after {event}")
+            life.hear(is_accident=True, **events.BROKEN_BY.get(event, {}))
         _end_alarm(life, event)
 
 
@@ -95,8 +98,11 @@ def _has_alerted(life: Installation, earlier: int) -> bool:
 
 
 def _end_alarm(life: Installation, event: str) -> None:
+    life.user.pasted.clear()
     life.user.paste_advice()
     life.require_objects()
+    for line, screen in life.user.pasted[-1:]:
+        life.referee.check_job(line, screen.text)
     life.let_client_write()
     life.user.sleep()
     require(not life.user.find_alarms(), f"the alarm after {event} has no end")

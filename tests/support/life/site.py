@@ -53,6 +53,8 @@ class Site:
     def __init__(self, directory: Path, sources: dict[str, Path], script: TextIO, opened: contextlib.ExitStack) -> None:
         self.directory, self._script, self._opened = directory, script, opened
         self.machines: dict[str, Machine] = {}
+        self.names: set[str] = set()
+        """Of all machines that have ever existed."""
         self.systemd: dict[str, Systemd] = {}
         self.alerts: list[Any] = []
         self.safe, self.nas = directory / "safe", directory / "nas"
@@ -127,6 +129,7 @@ class Site:
     def boot(self, name: str, number: int) -> Machine:
         """A new machine at the address with this number."""
         self._booted += 1
+        self.names.add(name)
         machine = Machine(name, f"10.9.0.{number}", self.directory / f"machine-{self._booted}", self._mounts)
         self.machines[name], self.systemd[name] = machine, Systemd(machine, self.note)
         plug_in(machine)

@@ -60,6 +60,8 @@ class User:
         self._client = client
         self.keeps_keys_elsewhere = False
         self.checks_footprint = True
+        self.pasted: list[tuple[str, Screen]] = []
+        """The advice that was followed, with its last screen."""
         self.credentials = dict(site.bucket.environment) if cluster.setup.far == "bucket" else {}
         if cluster.setup.has_passwords:
             self.credentials["BACKSTAY_PASSWORD"] = PASSWORD
@@ -92,6 +94,10 @@ class User:
             self._site.note(f"{screen.text}\n[status {screen.status}]")
         require("[unexpected]" not in screen.text and "Traceback" not in screen.text, f"`{line}` has crashed")
         return screen
+
+    def read_unrecorded(self, line: str, machine: Machine) -> str:
+        """The output of a line that is too long for the script."""
+        return read_screen(machine.log_in(line, {}, **CAPTURED)).text
 
     def type(self, line: str, machine: Machine | None = None, *, with_credentials: bool = False) -> Screen:
         """Type a line of the manual, which must do its job. A warning is left to the next look at `status`."""
@@ -180,7 +186,7 @@ class User:
         return screen
 
     def paste_advice(self) -> None:
-        """Paste the first advice of the alarms that changes something, until they have none, or repeat it."""
+        """Paste the first advice of the alarms that changes something, until they have none, or wait for the next run."""
         pasted: list[tuple[Machine, str]] = []
         while advice := [(machine, line) for machine, screen in self.find_alarms() for line in _advice_in(screen)]:
             if advice[0] in pasted:
@@ -188,7 +194,7 @@ class User:
             machine, line = advice[0]
             pasted.append((machine, line))
             require(len(pasted) <= MOST_COMMANDS, f"an alarm needs more than {MOST_COMMANDS} commands")
-            self.paste(line, machine)
+            self.pasted.append((line, self.paste(line, machine)))
 
     def paste(self, line: str, machine: Machine) -> Screen:
         if _SETTING.fullmatch(line):
@@ -201,15 +207,15 @@ class User:
             self.move_keys_away(machine)
         return screen
 
-    def let_timers_fire(self, *minutes: int) -> None:
-        """The timers fire after each of these pauses."""
+    def let_timers_fire(self, *minutes: int, off: Machine | None = None) -> None:
+        """The timers fire after each of these pauses, except on a machine that is `off`."""
         for pause in minutes:
             self._site.wait(timedelta(minutes=pause))
             if self._cluster.setup.has_archive:
                 self._await_archive()
             self._site.tell("The timers fire")
             earlier = len(self._site.alerts)
-            for machine in self._cluster.members:
+            for machine in (member for member in self._cluster.members if member is not off):
                 self._site.redate()
                 with self.step(f"the timers of {machine.name}"):
                     self._site.systemd[machine.name].fire_timers()

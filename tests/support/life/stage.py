@@ -1,0 +1,36 @@
+"""The machines of a life, as the referee of `tests.support.referee` asks them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any
+
+from tests.support.life.site import Site
+from tests.support.life.user import User
+from tests.support.referee.hearing import CONSOLE_PAGE
+
+
+class LifeStage:
+    """Only backstay has the clock of the site. Whether etcd stalls depends on the machine that runs the test."""
+
+    doctor = "sudo backstay doctor --skip clock,stalls"
+    excused: tuple[str, ...] = ()
+
+    def __init__(self, site: Site, user: User) -> None:
+        self._site, self._user = site, user
+
+    def now(self) -> datetime:
+        return self._site.now
+
+    def run_timer(self) -> None:
+        self._user.let_timers_fire(2)
+
+    def alerts(self) -> Sequence[Any]:
+        return self._site.alerts
+
+    def type(self, host: str, line: str) -> str:
+        return self._user.attempt(line, self._site.machines[host]).text
+
+    def console_page(self, host: str) -> str:
+        return self._user.read_unrecorded(CONSOLE_PAGE, self._site.machines[host])

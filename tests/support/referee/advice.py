@@ -1,0 +1,56 @@
+"""Finds the commands that a screen tells people to type, and tells whether one has refused or has changed nothing. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from tests.support.commands.typed_commands import without_note
+from tests.support.incidents.followed_advice import changes_something
+
+_LABELLED = re.compile(
+    r"^ *(?:NEXT|Next|Bring it back|If intended|See what|See the keys): +(.*(?:\n {4,}\S.*)*)", re.MULTILINE
+)
+_COMMAND = re.compile(r"(?:^|`)((?:sudo )?backstay [a-z][^`&]*)")
+_AFTER_OTHER_WORK = re.compile(r"\b(then|if|again|once)\b", re.IGNORECASE)
+_PLACEHOLDER = re.compile(r" [A-Z]{2,}\b")
+_NEVER_ENDS = re.compile(r"backstay (run|archive|console|serve)\s*$")
+_ERROR = re.compile(r"^(?:Error: |Traceback |warning: nothing was changed).*", re.MULTILINE)
+_CODE = re.compile(r"code: ([a-z-]+)")
+QUESTIONS = ("key-unavailable", "source-unclear")
+"""With these errors, a command asks a script for what a terminal would ask a person."""
+
+
+def printed_commands(text: str) -> Iterator[str]:
+    """The first command of each next step that can be pasted as it is, and needs no other work first."""
+    for step in _LABELLED.findall(text):
+        words = " ".join(without_note(step).split())
+        found = _COMMAND.search(words)
+        if found is None or _AFTER_OTHER_WORK.search(words[: found.start()]):
+            continue
+        line = found[1].strip()
+        if not _PLACEHOLDER.search(line) and not _NEVER_ENDS.search(line):
+            yield line
+
+
+def as_trial(line: str) -> str:
+    """`line` in a form that changes nothing."""
+    is_reading = not changes_something(line) or re.search(r"backstay kube (lost|get|history)", line)
+    return line if is_reading else f"{line} --dry-run"
+
+
+def error_in(screen: str) -> str:
+    """The first line of the error on a screen; empty if it has none."""
+    found = _ERROR.search(screen)
+    return found[0] if found else ""
+
+
+def refusal_in(screen: str, excused: tuple[str, ...] = QUESTIONS) -> str:
+    """As `error_in`, but an error with one of the `excused` codes is none."""
+    code = _CODE.search(screen)
+    return "" if code and code[1] in excused else error_in(screen)
+
+
+def essence(screen: str) -> str:
+    """What a screen says, without times and counts."""
+    return " ".join(re.sub(r"(?<!cp)\d+", "", screen).split())

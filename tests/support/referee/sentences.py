@@ -1,0 +1,129 @@
+"""Finds the false sentences in a statement: an all-clear, or a time, a state or a host that is not the right one. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+
+from tests.support.referee.truth import Period, Speaker, Statement, Truth
+
+ALL_GOOD = "[all good]"
+"""What a page of the console has in place of its green colours."""
+_ALL_CLEAR = {
+    Speaker.STATUS: re.compile(r"\A(OK\b|All \d+ clusters are OK)"),
+    Speaker.DOCTOR: re.compile(r"Nothing is wrong"),
+    Speaker.CONSOLE: re.compile(re.escape(ALL_GOOD)),
+    Speaker.END_OF_ALERT: re.compile(r"Backups of \S+ (were missed, and )?work again"),
+}
+_ETCD_IS_WELL = re.compile(
+    r"Nothing is broken|etcd serves now|etcd: +no problem|The trouble with the cluster \S+ is over|are saved again|"
+    r"The only member is healthy|etcd answers"
+)
+_BACKUPS_ARE_WELL = re.compile(r"The backups are OK")
+_SILENT_MEMBER = re.compile(r"does not answer[^.(]*\(member (cp\d+)\b|\b(cp\d+) (?:has not run since|does not serve)")
+_NO_MEMBER = re.compile(r"[Nn]o member of etcd serv")
+_FULL_DISK = re.compile(r"The disk with etcd's data is full")
+_LOSS = re.compile(r"etcd was emptied or restored|has lost data")
+_END_OF_LOSS = re.compile(r"No backup of \S+ waits for your decision")
+_DELETED = re.compile(r"(?:DELETED|Deleted): namespace (\S+?)(?: \([^)]*\))?, (?:today|on \d+ \w+) at (\d\d:\d\d)")
+_TIME = r"(?:\d+ [A-Z][a-z]{2} (?:\d{4} )?)?(\d\d:\d\d)(?::\d\d)?"
+_SAVED_BEFORE_LOSS = re.compile(rf"The last state before that, of {_TIME}|The backup of {_TIME} has the data")
+_AGE = r"(\d+) (s|min|h|days?)"
+_LAST_BACKUP = re.compile(rf"the last backup is {_AGE} old", re.IGNORECASE)
+_CHANGES = re.compile(rf"Changes are saved up to {_AGE} ago")
+_UNITS = {"s": "seconds", "min": "minutes", "h": "hours", "day": "days", "days": "days"}
+_HOST = re.compile(r"\bcp\d+\b")
+_SLACK = timedelta(minutes=1)
+"""Between the story's look at its clock and the command's."""
+
+
+def false_sentences(said: Statement, truth: Truth) -> list[str]:
+    """A line for each fault."""
+    checks = (_all_clears, _members, _states, _times, _ages)
+    return [f"{said}: {fault}" for check in checks for fault in check(said, truth)]
+
+
+def _all_clears(said: Statement, truth: Truth) -> Iterator[str]:
+    """`status`, the console and the alerts speak for etcd and its backups. Only `doctor` also speaks for kubectl."""
+    hosts = [said.host] if said.host else truth.hosts
+    broken = []
+    if truth.serving is not None and not all(host in truth.serving for host in hosts):
+        broken.append("etcd")
+    if said.speaker is Speaker.DOCTOR and truth.kubectl_works is False:
+        broken.append("kubectl")
+    if (
+        broken
+        and (found := _ETCD_IS_WELL.search(said.text))
+        and not (found[0] == "etcd answers" and "etcd" not in broken)
+    ):
+        yield f"`{found[0]}`, but {broken[0]} does not work"
+    if truth.backups_work is False:
+        broken.append("the backups")
+        if found := _BACKUPS_ARE_WELL.search(said.words):
+            yield f"`{found[0]}`, but the backups do not work"
+    if said.speaker in _ALL_CLEAR and broken and (found := _ALL_CLEAR[said.speaker].search(said.text.lstrip())):
+        yield f"`{found[0]}`, but this does not work: {', '.join(broken)}"
+
+
+def _members(said: Statement, truth: Truth) -> Iterator[str]:
+    for name in sorted(set(_HOST.findall(said.words)) - set(truth.hosts)):
+        yield f"there is no host {name}"
+    if truth.serving is None:
+        return
+    for found in _SILENT_MEMBER.finditer(said.words):
+        if (name := found[1] or found[2]) in truth.serving and "has not run" not in found[0]:
+            yield f"`{found[0]}`, but {name} serves"
+    if said.host in truth.serving and (found := _NO_MEMBER.search(said.words)):
+        yield f"`{found[0]}`, but {said.host} serves"
+
+
+def _states(said: Statement, truth: Truth) -> Iterator[str]:
+    if truth.full_disks is not None and not truth.full_disks and (found := _FULL_DISK.search(said.words)):
+        yield f"`{found[0]}`, but no disk is full"
+    if truth.has_lost_data is False and (found := _LOSS.search(said.words)):
+        yield f"`{found[0]}`, but nothing is lost"
+    if truth.has_lost_data and (found := _END_OF_LOSS.search(said.words) or _all_clear_of(said)):
+        yield f"`{found[0]}`, but etcd has lost data"
+    if truth.deleted is not None:
+        for name, time in _DELETED.findall(said.words):
+            if name not in truth.deleted:
+                yield f"the namespace {name} was not deleted"
+            elif not _has_minute(truth.deleted[name], time):
+                yield f"the namespace {name} was not deleted at {time}"
+
+
+def _all_clear_of(said: Statement) -> re.Match[str] | None:
+    is_about_data = said.speaker in (Speaker.STATUS, Speaker.DOCTOR, Speaker.CONSOLE)
+    return _ALL_CLEAR[said.speaker].search(said.text.lstrip()) if is_about_data else None
+
+
+def _times(said: Statement, truth: Truth) -> Iterator[str]:
+    if truth.saved_before_loss is None or not _LOSS.search(said.words):
+        return
+    for found in _SAVED_BEFORE_LOSS.finditer(said.words):
+        if not _has_minute(truth.saved_before_loss, found[1] or found[2]):
+            yield f"`{found[0]}`, but the last saved state before the loss is of {truth.saved_before_loss.latest:%H:%M}"
+
+
+def _has_minute(period: Period, minute: str) -> bool:
+    """Whether a clock has shown `minute` during `period`."""
+    time = period.earliest.replace(second=0, microsecond=0)
+    while time <= period.latest:
+        if f"{time:%H:%M}" == minute:
+            return True
+        time += timedelta(minutes=1)
+    return False
+
+
+def _ages(said: Statement, truth: Truth) -> Iterator[str]:
+    for pattern, period in ((_LAST_BACKUP, truth.last_backup), (_CHANGES, truth.changes_saved)):
+        if period is not None and (found := pattern.search(said.words)) and not _is_age(found, period, said.time):
+            yield f"`{found[0]}`, but that was between {period.earliest:%d %H:%M} and {period.latest:%d %H:%M}"
+
+
+def _is_age(found: re.Match[str], period: Period, now: datetime) -> bool:
+    """An age is rounded down to its unit."""
+    unit = timedelta(**{_UNITS[found[2]]: 1})
+    age = int(found[1]) * unit
+    return now - age - unit - _SLACK <= period.latest and period.earliest <= now - age + _SLACK
