@@ -62,6 +62,13 @@ if TYPE_CHECKING:
 
 _RESTART_TAKES = timedelta(minutes=5)
 _BETWEEN_RETESTS = timedelta(hours=1)
+_REFUSALS = (
+    errors.ENDPOINT_TLS,
+    errors.AUTHENTICATION_FAILED,
+    errors.PERMISSION_DENIED,
+    errors.CREDENTIALS_INVALID,
+    errors.CREDENTIALS_UNREADABLE,
+)
 
 
 class AgentRun(BaseRun):
@@ -261,7 +268,7 @@ class AgentRun(BaseRun):
     def _has_told_outage(self) -> bool:
         """Whether the last backup has failed because of etcd, so that its alert has the error."""
         kind = errors.catalogue().get(self._memory.source_problem)
-        return kind is not None and kind.exit_status is errors.ENDPOINT_UNREACHABLE.exit_status
+        return kind is not None and (kind.exit_status is errors.ENDPOINT_UNREACHABLE.exit_status or kind in _REFUSALS)
 
     def _needs_retest(self) -> bool:
         """Whether to make a backup for the end of an alert. A fault that follows each backup must not load etcd."""
