@@ -76,7 +76,7 @@ _SELECT_ETCD = frozenset(("--help", "--help-all", "--statefulset", "--data-dir",
 
 _TOKEN = re.compile(
     r"""(?P<value>\{\})
-      | (?P<sudo>(?<!\S)sudo\ (?!-))
+      | (?P<sudo>(?<!\S)sudo\ (?:(?P<variables>--preserve-env=\{\})\ |(?!-)))
       | (?P<separator>\ (?:&&|\||>)\ )
       | (?<!\S)backstay\ (?P<name>[a-z][a-z-]*(?:\ [a-z][a-z-]*)*)(?:\ (?P<argument>[A-Z]+)(?![\w-]))?
       | (?P<program>(?<!\S)[\w-]+\.sh\b|(?<=sudo\ )[a-z][\w-]*)
@@ -113,8 +113,14 @@ class _Literal(NamedTuple):
 
 
 class _Sudo(NamedTuple):
+    """`variables` are those that sudo passes on. A second sudo would drop them, so the command after it gets none."""
+
+    variables: str = ""
+
     def written(self, shell: Shell) -> str:
-        return "sudo " if shell.uses_sudo else ""
+        if not shell.uses_sudo:
+            return ""
+        return f"sudo --preserve-env={quoted(self.variables)} " if self.variables else "sudo "
 
 
 class _Program(NamedTuple):
@@ -273,7 +279,7 @@ def encode_advice(text: str) -> list[Any]:
             case _Literal():
                 return part.text
             case _Sudo():
-                return {"sudo": True}
+                return {"sudo": True, "variables": part.variables} if part.variables else {"sudo": True}
             case _Program():
                 return {"program": part.name}
             case _Call():
@@ -295,7 +301,9 @@ def decode_advice(pieces: Iterable[Any]) -> Sentence:
             return _Program(part["program"])
         if "call" in part:
             return _Call(part["call"], tuple(map(decode, part["rest"])), frozenset(part["options"]))
-        return _Sudo() if "sudo" in part else _Remote(part["host"], tuple(map(decode, part["parts"])))
+        if "sudo" in part:
+            return _Sudo(part.get("variables", ""))
+        return _Remote(part["host"], tuple(map(decode, part["parts"])))
 
     def command(parts: Iterable[Any]) -> Command:
         return _command(list(map(decode, parts)), frozenset(), "", current_shell())
@@ -355,7 +363,7 @@ def _parse(template: str, values: Iterator[Word], option_names: frozenset[str]) 
         elif token["value"]:
             parts += _parts_of(next(values), parts)
         elif token["sudo"]:
-            parts.append(_Sudo())
+            parts.append(_Sudo(_text(next(values)) if token["variables"] else ""))
         elif token["option"]:
             subject = _subject(f"{token['option']} {token['placeholder']}") if name else ""
             add(f"{token['option']} {_word(subject) if subject else token['placeholder']}")

@@ -330,7 +330,7 @@ class Recovery:
             journal.advance(Event.END_ROLLBACK)
             return RollbackReport(
                 id=plan.id,
-                restored=tuple(str(exchange.live) for exchange in plan.exchanges if exchange.live.exists()),
+                restored=tuple(str(exchange.live) for exchange in plan.exchanges if exchange.is_occupied),
                 kept=tuple(str(exchange.rejected) for exchange in plan.exchanges if exchange.rejected.exists()),
                 started=started,
                 journal=str(journal.path),

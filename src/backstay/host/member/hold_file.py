@@ -40,10 +40,10 @@ def remove(data_directory: Path, disk: Disk) -> None:
 
 @contextmanager
 def carried_over(data_directory: Path, exchanges: Sequence[DirectoryExchange], disk: Disk) -> Iterator[None]:
-    """Around an exchange: the new directory arrives with the file, and the old one is kept without it."""
-    whole = [exchange for exchange in exchanges if exchange.live == data_directory]
-    for exchange in whole:
-        create(exchange.restored, disk)
+    """Around an exchange: the data directory has the file all the time, and the old data is kept without it."""
+    whole = [exchange for exchange in exchanges if exchange.live == data_directory and not exchange.parts]
+    for directory in [exchange.restored for exchange in whole] or [data_directory]:
+        create(directory, disk)
     yield
     for exchange in whole:
         remove(exchange.kept, disk)

@@ -6,7 +6,7 @@ this host's last drill.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -302,11 +302,11 @@ def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | 
     """The places of the new directory and its log, and the exchanges that put them into use."""
     data, log = facts.data_directory, facts.log_directory
     if facts.is_mount_point:
-        # A mount point cannot be renamed, but the directory `member` in it can.
+        # Nothing can be renamed out of a mount point, so the old and the new data lie inside it.
         target = data / f"recover-{identifier}"
         exchanges = [DirectoryExchange.of(data / "member", identifier, target / "member")]
     else:
-        exchange = DirectoryExchange.of(data, identifier)
+        exchange = DirectoryExchange.of(data, identifier, parts=_owned_by_etcd(data, log))
         target, exchanges = exchange.restored, [exchange]
     if log is None:
         return target, None, tuple(exchanges)
@@ -317,6 +317,13 @@ def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | 
         return target, inside.restored / log.relative_to(inside.live), tuple(exchanges)
     exchanges.append(DirectoryExchange.of(log, identifier))
     return target, exchanges[-1].restored, tuple(exchanges)
+
+
+def _owned_by_etcd(data: Path, log: Path | None) -> tuple[str, ...]:
+    """The paths in the data directory that a recovery replaces. The log comes first, as in `HostMember.exchange_data`."""
+    if log is not None and log.is_relative_to(data) and not log.is_relative_to(data / "member"):
+        return (str(log.relative_to(data)), "member")
+    return ("member",)
 
 
 def staging_beside(data_target: Path, identifier: str) -> Path:
@@ -333,6 +340,14 @@ def guard_step(facts: HostFacts) -> PlannedStep:
     """The step that prevents etcd on this host from founding a new cluster if its disk is empty."""
     where = f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in the settings of {facts.etcd.unit}"
     return PlannedStep("seal", f"add a setting {where}, so that etcd never creates a new cluster on an empty disk", 1.0)
+
+
+def exchange_title(exchanges: Sequence[DirectoryExchange], adjective: str) -> str:
+    """The step that puts the new data in place, for the plan."""
+    renames = (one for exchange in exchanges for one in exchange.renames)
+    return "move " + "; ".join(
+        f"{one.live} to {one.kept}, and the {adjective} directory into its place" for one in renames
+    )
 
 
 def needed_bytes(size: int, local: LocalSource) -> int:
@@ -406,10 +421,7 @@ def _steps(
         steps.append(PlannedStep("prove", what, serving))
     # Restore while everything still runs, so that a failure stops nothing. If etcd writes to the source, stop it first.
     steps = [check, stop, *steps] if facts.is_source_in_use else [check, *steps, stop]
-    swapped = "; ".join(
-        f"{exchange.live} to {exchange.kept}, and the restored directory into its place" for exchange in exchanges
-    )
-    steps.append(PlannedStep("exchange", f"move {swapped}", _RENAME_SECONDS))
+    steps.append(PlannedStep("exchange", exchange_title(exchanges, "restored"), _RENAME_SECONDS))
     if facts.etcd.start_command:
         return steps
     if facts.old.joining and can_be_guarded(facts):

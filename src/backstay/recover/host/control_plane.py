@@ -6,11 +6,13 @@ Called by the steps of every plan. Each function may be called again after any i
 from __future__ import annotations
 
 import math
+import os
+import stat
 from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable import translated
+from backstay.durable import Disk, make_parents, translated
 from backstay.host.api_server_readiness import Refusals, readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, STOP_ORDER, Component, Supervisor
 from backstay.host.member import hold_file
@@ -71,7 +73,7 @@ def stop(work: Work[HostPlan]) -> Result:
     if work.plan.manifests is not None:
         _wait_settled(work, members)
     work.etcd.wait_unlocked(work.plan.data_directory)
-    return {"old": [str(swap.live) for swap in work.plan.exchanges if swap.live.exists()]}
+    return {"old": [str(swap.live) for swap in work.plan.renames if swap.live.exists()]}
 
 
 def stop_again(work: Work[HostPlan]) -> None:
@@ -159,13 +161,32 @@ def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[s
 def exchange(work: Work[HostPlan]) -> Result:
     """Put the new directories in the place of the old ones."""
     plan = work.plan
-    for swap in plan.exchanges:
+    for swap in plan.renames:
         if _has_lost_new_directory(work, swap):
             raise RestoredDataLost.of(swap)
     stop_again(work)
+    if plan.exchanges[0].parts:
+        _open_to_etcd(plan, work.disk)
     work.etcd.exchange_data(plan.data_directory, plan.exchanges)
     remove_empty(plan.data_target)
     return {"kept": [str(swap.kept) for swap in plan.exchanges if swap.kept.exists()]}
+
+
+def _open_to_etcd(plan: HostPlan, disk: Disk) -> None:
+    """Give the data directory its owner and mode, but not the other files in it. It may be gone, or somebody has made it anew."""
+    directory, owner = plan.data_directory, plan.owner
+    with translated(directory):
+        if not directory.exists():
+            make_parents(disk, directory)
+            disk.make_directory(directory, owner.mode)
+            disk.sync_directory(directory.parent)
+        if not any(directory.iterdir()):
+            give_tree(directory, owner.uid, owner.gid, mode=owner.mode, label=owner.label)
+        status = directory.stat()
+        if (status.st_uid, status.st_gid) != (owner.uid, owner.gid):
+            os.chown(directory, owner.uid, owner.gid)
+        if stat.S_IMODE(status.st_mode) != owner.mode:
+            directory.chmod(owner.mode)
 
 
 def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
@@ -218,11 +239,9 @@ def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
     if is_exchanged:
         stop(work)
     for swap in work.plan.exchanges:
-        if _has_lost_new_directory(work, swap):
-            continue
-        if is_exchanged or not swap.is_done:
-            take_out(swap, work.disk)
-            hold_file.remove(swap.rejected, work.disk)
+        present = (one for one in swap.renames if not _has_lost_new_directory(work, one))
+        take_out(swap, work.disk, only=[one for one in present if is_exchanged or not one.is_done])
+        hold_file.remove(swap.rejected, work.disk)
     work.journal.advance(Event.PUT_OLD_DATA_BACK)
 
 

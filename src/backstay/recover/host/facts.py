@@ -139,7 +139,7 @@ def gather_host(
     data_directory = etcd.data_dir.resolve()
     log_directory = _log_directory(etcd, data_directory)
     mount = host.disk(data_directory)
-    is_mount_point = data_directory.exists() and mount is not None and mount.mount_point == str(data_directory)
+    is_mount_point = _is_mount_point(data_directory, mount)
     refuse_unwritable(data_directory if is_mount_point and isinstance(host, PodHost) else data_directory.parent)
     if stopped is not None and any(other.data_dir == stopped.data_directory for other in discovery.others_than(etcd)):
         stopped = None
@@ -178,6 +178,14 @@ def gather_host(
         has_database=os.path.exists(data_directory / "member" / "snap" / "db"),
         other_api_servers=() if api_server_port else tuple(one.pid for one in host.processes() if one.runs(API_SERVER)),
     )
+
+
+def _is_mount_point(directory: Path, mount: DiskSpace | None) -> bool:
+    """Whether nothing can be renamed out of `directory`. That is also true of a subvolume of Btrfs, which has its own device."""
+    if not directory.exists():
+        return False
+    is_mounted = mount is not None and mount.mount_point == str(directory)
+    return is_mounted or directory.stat().st_dev != directory.parent.stat().st_dev
 
 
 def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | None = None) -> dict[str, Any]:

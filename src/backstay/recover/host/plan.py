@@ -43,8 +43,7 @@ class HostPlan:
     """The fields that all plans share. `cluster_name` is the name of this host's member. While the control plane is stopped, its
     manifests are in the directory `aside`.
 
-    `data_target` is the new directory, which replaces `data_directory`. If `data_directory` is a mount point, it cannot be renamed,
-    so only the directory `member` in it is replaced.
+    `data_target` is the new data directory, from which the `exchanges` move the data into `data_directory`.
     """
 
     id: str
@@ -100,10 +99,16 @@ class HostPlan:
         """The command with which a person starts etcd afterwards; empty if the plan starts it."""
         return next((part.place for part in self.components if part.supervisor is Supervisor.PERSON), "")
 
+    @property
+    def renames(self) -> tuple[DirectoryExchange, ...]:
+        """An exchange for each directory that the plan renames."""
+        return tuple(one for exchange in self.exchanges for one in exchange.renames)
+
     def after_exchange(self, path: Path) -> Path:
         """Where `path` is after the exchange. If it was inside an old directory, it has moved with that directory."""
         for exchange in self.exchanges:
-            if path.resolve().is_relative_to(exchange.live):
+            has_moved = any(path.resolve().is_relative_to(one.live) for one in exchange.renames)
+            if has_moved or path.resolve() == exchange.live:
                 return exchange.kept / path.resolve().relative_to(exchange.live)
         return path
 

@@ -14,7 +14,14 @@ from backstay import errors
 from backstay.errors.suggest import OWN, options, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.member.data_dir_swap import DirectoryExchange
-from backstay.recover.bootstrap.plan import LOG_BYTES, can_be_guarded, guard_step, staging_beside, target_directories
+from backstay.recover.bootstrap.plan import (
+    LOG_BYTES,
+    can_be_guarded,
+    exchange_title,
+    guard_step,
+    staging_beside,
+    target_directories,
+)
 from backstay.recover.host import new_host
 from backstay.recover.host.facts import of_host, stop_title
 from backstay.recover.host.plan import ID_FORMAT, PlannedStep
@@ -124,10 +131,7 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
     yield PlannedStep(
         name="write", title=f"write {exchanges[0].restored}: a log with the id of this member, and no data", seconds=1.0
     )
-    swapped = "; ".join(
-        f"{exchange.live} to {exchange.kept}, and the new directory into its place" for exchange in exchanges
-    )
-    yield PlannedStep(name="exchange", title=f"move {swapped}", seconds=1.0)
+    yield PlannedStep(name="exchange", title=exchange_title(exchanges, "new"), seconds=1.0)
     if can_be_guarded(facts):
         yield guard_step(facts)
     yield PlannedStep(
