@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import os
+import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -56,3 +60,43 @@ def test_a_first_restore_names_each_mistake_and_the_command_after_it(
     os.chown(parent, owner, -1)
     assert "sudo backstay recover --from of-etcd/new" in said("restore", "near", "--to", "of-etcd/new/", *key, status=0)
     assert (parent / "new/member/snap/db").stat().st_uid == owner
+
+
+def test_a_file_a_folder_and_a_repository_give_the_same_sentences_and_errors(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """`restore FILE` ran another command, so it advised --replace, which it rejects, and said "Snapshot saved"."""
+    monkeypatch.chdir(tmp_path)
+    home = {"HOME": str(tmp_path), "TMPDIR": str(tmp_path), "BACKSTAY_STATE_DIR": str(tmp_path / "state")}
+
+    def said(*words: str) -> tuple[int, str, str]:
+        status = run(list(words), home)
+        out, err = capsys.readouterr()
+        return status, out, "".join(err.partition("Error:")[1:])
+
+    Path("folder").mkdir()
+    Path("full/member").mkdir(parents=True)
+    Path("taken.db").touch()
+    database = shop().file(tmp_path / "folder/backup.db").read_bytes()
+    Path("folder/backup.db").write_bytes(database + hashlib.sha256(database).digest())
+    said("init", "near", "--new-identity", "key", "--recovery-kit", "kit.txt")
+    said("backup", "near", "--from", "folder/backup.db")
+
+    for target in ("new.db", "new/", "taken.db", "full/", "full", "absent/new.db"):
+        answers = set()
+        for source in ("folder/backup.db", "folder", "near"):
+            status, out, error = said("restore", source, "--to", target, "-i", "key")
+            answers.add((status, re.sub("^Restored the .*? to ", "Restored to ", out), error))
+            Path("new.db").unlink(missing_ok=True)
+            shutil.rmtree("new", ignore_errors=True)
+        assert len(answers) == 1, answers
+        _, out, error = answers.pop()
+        assert out.startswith(f"Restored to {target}: ") if target.startswith("new") else error, out
+
+    as_file = json.loads(said("restore", "folder", "--to", "a.db", "-o", "json")[1])
+    assert as_file.keys() >= {"file", "source", "size", "revision", "compact_revision", "sha256", "notes"}
+    assert json.loads(said("restore", "folder", "--to", "a/", "-o", "json")[1]).keys() == {
+        "plan",
+        "result",
+        "roll_forward",
+    }

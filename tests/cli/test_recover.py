@@ -60,6 +60,9 @@ def test_the_plan_is_printed_and_nothing_is_changed(
 ) -> None:
     before = sorted(node.root.rglob("*"))
     assert recover(node.root, "--from", snapshot, "--plan") == 0
+    short = capsys.readouterr().out
+    assert ("SECONDS" in short, "-v shows the steps" in short) == (False, True)
+    assert recover(node.root, snapshot, "--plan", "-v") == 0
     out = capsys.readouterr().out
     assert out.startswith("Plan (nothing was changed)\n")
     assert "stop kube-apiserver, kube-controller-manager, kube-scheduler, etcd" in out
@@ -106,7 +109,7 @@ def test_the_whole_story_on_the_command_line(
         assert f"etcd on {MEMBER_NAME} does not serve.\n" in said.err
         summary = said.err.strip().split("\n\n")[-2]  # the phases follow it
         labels = [line.partition(":")[0] for line in summary.splitlines()]
-        assert labels == ["Source", "Keys", "Loses", "Restarts", "Old data"]
+        assert labels == ["Restores", "Loses", "Restarts", "Old data"]
         assert "Proven by:   a drill with a real etcd" in said.out
         assert "\nLost: 1 revision, as the old data shows" in said.out
         assert "/registry/pods/default/late" in said.out
@@ -169,7 +172,7 @@ def test_one_of_two_data_directories_must_be_specified(
     status, said = refusal(node.root, capsys, "--from", snapshot)
     assert status == ExitStatus.USAGE
     assert f"specify the directory to recover: --data-dir {node.data} or --data-dir {other}" in said
-    assert recover(node.root, "--from", snapshot, "--plan", "--data-dir", node.data) == 0
+    assert recover(node.root, "--from", snapshot, "--plan", "-v", "--data-dir", node.data) == 0
     assert f"Data:     {node.data}" in capsys.readouterr().out
     status, said = refusal(node.root, capsys, "--from", snapshot, "--data-dir", node.root / "elsewhere")
     assert status == ExitStatus.USAGE
@@ -198,7 +201,7 @@ def test_every_other_member_must_be_accounted_for(
     assert "etcd on second could start again and continue the old cluster" in said
     assert "--gone second" in said
     assert sorted(each.stem for each in node.manifests.iterdir()) == sorted(STOP_ORDER)
-    assert recover(node.root, "--from", snapshot, "--plan") == 0
+    assert recover(node.root, "--from", snapshot, "--plan", "-v") == 0
     plan = " ".join(capsys.readouterr().out.split())
     assert "until second have joined, everything depends on this disk" in plan
 

@@ -63,7 +63,7 @@ def write(node: ControlPlane, path: str, text: str) -> None:
 
 def test_with_everything_in_place_the_plan_has_no_doubts(node: ControlPlane, runtime: Runtime, plan: Plan) -> None:
     node.data.chmod(0o755)
-    status, said = plan()
+    status, said = plan("-v")
     assert status == 0
     assert "image" not in said and "--lease" not in said
     assert "mode 0700" in said

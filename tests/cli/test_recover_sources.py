@@ -56,7 +56,7 @@ def test_a_backup_and_the_log_lose_nothing_and_the_runners_up_say_what_they_woul
         (f"--from {first}", 2 * HOUR, LATE + 5),
     ]
     assert [step["name"] for step in plan["steps"]][:3] == ["check", "stop", "restore"]
-    assert host.run("recover", "--plan") == 0
+    assert host.run("recover", "--plan", "-v") == 0
     assert "Loses:    nothing\n" in host.out
     assert f"1 h, {LATE} revisions" in host.out
     assert sorted(host.plane.root.rglob("*")) == before
@@ -455,7 +455,7 @@ def test_the_copies_of_a_newer_backup_share_one_notice(host: Host) -> None:
         host.has_file("last.db", 1, called=name)
     plan = host.plan("--from", host.has_file("born.db", 2))
     (notice,) = (notice for notice in plan["notices"] if "has newer data" in notice)
-    assert "near.db" in notice and "far.db" in notice
+    assert notice.endswith("; likewise 1 other source")
 
 
 def test_a_loss_of_unknown_length_begins_at_the_time_of_the_backup() -> None:

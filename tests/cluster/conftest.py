@@ -63,8 +63,8 @@ def boot(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     disks = Disks(hypervisor(int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:])))
     with (tmp_path_factory.getbasetemp().parent / "several-hosts.lock").open("w") as lock, ExitStack() as running:
 
-        def start(kind: str, *parameters: str, copies: int = 1, is_busy: bool = False) -> list[Host]:
-            saved = disks.with_backstay(kind) * copies
+        def start(kind: str, *parameters: str, copies: int = 1, workers: int = 0, is_busy: bool = False) -> list[Host]:
+            saved = disks.with_backstay(kind) * copies + (disks.with_backstay("node") * workers if workers else [])
             runs_alone = is_busy or len(saved) > 1  # on two cores, etcd would miss its heartbeats beside another test
             fcntl.flock(lock, fcntl.LOCK_EX if runs_alone else fcntl.LOCK_SH)
             place = tmp_path_factory.mktemp("guests")

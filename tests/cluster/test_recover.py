@@ -27,6 +27,34 @@ for number in range(100_000):
     print(f"/registry/configmaps/default/order-{number}", flush=True)
 """
 """Creates ConfigMaps until the API server fails, and prints the key of each one that was acknowledged."""
+JOIN_AS_WORKER = """\
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: JoinConfiguration
+discovery: {bootstrapToken: {apiServerEndpoint: "10.0.0.1:6443", token: "TOKEN", unsafeSkipCAVerification: true}}
+nodeRegistration: {imagePullPolicy: Never, ignorePreflightErrors: [NumCPU, SystemVerification]}
+timeouts: {kubeletHealthCheck: 10m, kubernetesAPICall: 5m}
+"""
+PERSON = """\
+import os, pty, re, select, sys
+pid, terminal = pty.fork()
+if not pid:
+    os.execvp("sh", ["sh", "-c", "stty cols 80 rows 24; " + sys.argv[1]])
+seen = b""
+try:
+    while select.select([terminal], [], [], 180)[0] and (piece := os.read(terminal, 4096)):
+        seen += piece
+        question = seen.rpartition(b"\\n")[2] if seen.endswith(b": ") else b""
+        if b"which one" in question:
+            os.write(terminal, re.search(rb"(\\d)\\. the ", seen)[1] + b"\\n")
+        elif b"[y/N]" in question or b"type the name" in question:
+            os.write(terminal, b"y\\n" if b"[y/N]" in question else b"cp1\\n")
+except OSError:
+    pass
+os.close(terminal)
+print(seen.decode(errors="replace").replace("\\r", ""))
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+"""
+"""Runs a command on a terminal, chooses the backup, and agrees."""
 
 
 def outgrow_the_first_log_file(host: Host) -> None:
@@ -126,12 +154,51 @@ def test_a_deleted_data_directory_comes_back_after_a_reboot_and_the_loss_is_unkn
         assert diagnosis["next_command"].startswith("sudo backstay recover")
         report = host.type(FRIDAY, "sudo backstay recover", "--yes --cluster-name cp1")
     assert scenario.lost == {later}
-    assert "Lost: unknown" in " ".join(report.out.split())
+    assert "Lost: everything that was written after" in " ".join(report.out.split())
     assert host.check("stat -c %a /var/lib/etcd") == "700\n"
 
     host.check("kubectl scale deployment web -n production --replicas 2")
     host.until_rolled_out()
     assert host.diagnosis()["cause"] == "none"
+
+
+def test_after_a_new_installation_the_advice_of_doctor_lets_the_other_node_in_again(
+    boot: Boot, scenario: Scenario
+) -> None:
+    host, worker = boot("control-plane", workers=1)
+    host.until_ready()
+    worker.until("ctr version")
+    worker.guest.write("join.yaml", JOIN_AS_WORKER.replace("TOKEN", host.check("kubeadm token create").strip()))
+    worker.check("kubeadm join --config join.yaml")  # the last command on this node
+    host.until("kubectl wait --for=condition=Ready node/cp2")
+    created = host.create("shop")
+    host.check("mkdir -p /etc/backstay; sudo backstay config init --to /mnt/backups /etc/backstay/backstay.toml")
+    host.check("sudo backstay run --now --once; rm /etc/backstay/operator.key /etc/backstay/recovery-*.txt")
+    host.check("cp /etc/kubernetes/admin.conf old.conf")
+    host.guest.write("person.py", PERSON)
+
+    with scenario.outage(host):
+        host.check("kubeadm reset --force && kubeadm init --config kubeadm.yaml")
+        host.until("kubectl wait --for=condition=Ready node/cp1")
+        host.check("cp /etc/kubernetes/admin.conf new.conf")
+        new_keys = host.checksums("/etc/kubernetes/pki", "/etc/kubernetes/*.conf")
+        assert host.run("kubectl --kubeconfig old.conf get nodes").status != 0
+        scenario.begin_repair()
+        command = host.until_cause("cluster-emptied")["next_command"]
+        screen = host.check(f"python3 person.py '{command} --progress never'")
+    assert "the saved CA and tokens come back" in screen
+    assert created in scenario.after
+
+    heartbeat = "kubectl --kubeconfig old.conf get lease cp2 -n kube-node-lease -o 'jsonpath={.spec.renewTime}'"
+    host.until(f'test "$({heartbeat})" \\> {host.check("date -u +%FT%T").strip()}')
+    host.check("kubectl --kubeconfig old.conf wait --for=condition=Ready node/cp2")
+    assert host.diagnosis()["cause"] != "pki-not-restored"
+
+    host.check("sudo backstay recover --rollback --yes")
+    assert host.checksums("/etc/kubernetes/pki", "/etc/kubernetes/*.conf") == new_keys
+    assert host.until("kubectl --kubeconfig new.conf get nodes -o name").split() == ["node/cp1"]
+    own_heartbeat = heartbeat.replace("old.conf", "new.conf").replace("cp2", "cp1")
+    host.until(f'test "$({own_heartbeat})" \\> {host.check("date -u +%FT%T").strip()}')
 
 
 def test_recover_stops_nothing_while_an_image_is_missing(host: Host) -> None:

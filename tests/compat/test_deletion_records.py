@@ -73,7 +73,7 @@ def plan_recovery(hosts: TimerHosts, etcd: EtcdProcess, host: str = "node") -> s
     manifest.write_text(manifest.read_text().replace(plane.peer_url, etcd.peer_url))
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(hosts.variables, "BACKSTAY_HOST_ROOT", str(root))
-        said = hosts.type("recover", "--from", "near", "-i", hosts.key, "--plan", host=host)
+        said = hosts.type("recover", "--from", "near", "-i", hosts.key, "--plan", "-v", host=host)
     return said.out + said.err
 
 

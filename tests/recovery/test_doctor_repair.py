@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -32,6 +33,18 @@ def add_and_die(self, kind, **fields):
     add(self, kind, **fields)
 Journal.add = add_and_die
 run(["doctor", "--yes", "--quiet", *words], {"BACKSTAY_HOST_ROOT": root, "PATH": ""})
+"""
+HUNG_UP = """
+import os, signal, sys
+from backstay.__main__ import main
+from backstay.recover.journal_lines import Journal
+add = Journal.add
+def hang_up_and_add(self, kind, **fields):
+    os.kill(os.getpid(), signal.SIGHUP)
+    add(self, kind, **fields)
+Journal.add = hang_up_and_add
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+main()
 """
 STEPS = ("1", "2", "3")
 """A new key, its certificate, and the restart."""
@@ -161,3 +174,10 @@ def test_a_compaction_is_never_called_undone(scene: Scene, monkeypatch: pytest.M
     status, out, _ = command(scene.plane, "doctor", "--undo", "--yes", "--only", "processes", "-o", "json")
     assert (status, json.loads(out)["outcome"]["state"]) == (3, "not-undone")
     assert "step 1: done" in scene.plane.path("/var/lib/backstay/log/repair.log").read_text()
+
+
+def test_a_closed_terminal_does_not_end_a_repair(scene: Scene, broken: dict[Path, object]) -> None:
+    words = ("doctor", "--fix", "--cause", "certificate-wrong", "--yes", "--quiet", "--skip", SKIPPED, "-o", "json")
+    environment = {**os.environ, "BACKSTAY_HOST_ROOT": str(scene.root), "PATH": ""}
+    done = subprocess.run([sys.executable, "-c", HUNG_UP, *words], env=environment, capture_output=True, check=False)
+    assert json.loads(done.stdout)["outcome"]["state"] == "repaired", done.stderr

@@ -219,25 +219,24 @@ def test_a_rollback_of_all_hosts_after_a_rotation_gives_each_the_old_key(
     assert all(map(has_old_key, hosts))
 
 
-def test_the_plan_says_whom_new_keys_lock_out_and_its_command_gets_the_saved_ones(
+def test_the_plan_says_who_stays_locked_out_if_the_backup_lacks_the_key_of_the_ca(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def notices() -> str:
-        return "\n".join(host.plan("--at", "latest")["reminders"])
+        return "\n".join(host.plan("--at", "latest", "--pki", "restore")["reminders"])
 
     old, new = trustme.CA(), trustme.CA()
     with ControlPlane(tmp_path / "host", newest_peer) as plane:
         plane.wait_ready()
         fill(plane, 5)
-        old.private_key_pem.write_to_path(key := plane.path(f"{PKI}/sa.key"))
-        old.cert_pem.write_to_path(authority := plane.path(f"{PKI}/ca.crt"))
+        old.private_key_pem.write_to_path(plane.path(f"{PKI}/sa.key"))
+        trustme.CA().cert_pem.write_to_path(authority := plane.path(f"{PKI}/ca.crt"))
         host = ProtectedHost(plane, tmp_path / "keys", capsys)
         back_up(host)
-        authority.write_bytes(new.cert_pem.bytes() + old.cert_pem.bytes())
+        new.private_key_pem.write_to_path(plane.path(f"{PKI}/ca.key"))
+        authority.write_bytes(new.cert_pem.bytes() + authority.read_bytes())
         assert notices() == ""
 
-        new.private_key_pem.write_to_path(key)
-        assert [word in notices() for word in ("token", "kubelets")] == [True, False]
         new.cert_pem.write_to_path(authority)
         assert "kubelets" in notices()
         monkeypatch.chdir(tmp_path)

@@ -17,6 +17,7 @@ from backstay.recover import RecoverOptions, gather_host, plan_stand_by
 from backstay.runtime.clock import SystemClock
 from tests.support.etcd.etcd_process import EtcdProcess, free_ports
 from tests.support.harness.peers import Peer
+from tests.support.hosts import three_hosts
 from tests.support.hosts.kubelet import DATA, PKI, ControlPlane
 from tests.support.hosts.service_manager import UNIT, Units
 from tests.support.incidents.recoveries import break_database, fill, plan_on, recover, recovery_on, save
@@ -172,3 +173,21 @@ class StopHere(Exception):
 
 def _stop_here(*arguments: object) -> None:
     raise StopHere
+
+
+@pytest.mark.integration
+def test_other_files_in_the_data_directory_stay_through_a_recovery_and_its_rollback(
+    newest_peer: Peer, tmp_path: Path
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        plane.wait_ready()
+        fill(plane, 5)
+        (plane.data / "backups").mkdir()
+        snapshot = save(plane, plane.data / "backups/etcd.db")
+        break_database(plane)
+        plane.kubelet.go_on()
+        (kept,) = three_hosts.recover(plane, snapshot)["kept"]
+        assert ([path.name for path in Path(kept).iterdir()], snapshot.exists()) == (["member"], True)
+        later = save(plane, plane.data / "later.db")
+        three_hosts.recover(plane, "--rollback")
+        assert (snapshot.exists(), later.exists(), Path(kept).exists()) == (True, True, False)

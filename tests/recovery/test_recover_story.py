@@ -45,7 +45,7 @@ def test_a_dead_control_plane_is_recovered_and_the_loss_is_reported(
         break_log(plane)
         plane.kubelet.go_on()
         plane.wait_for(lambda: "crc" in plane.log("etcd") or "wal" in plane.log("etcd"), "etcd still starts")
-        old_data = plane.data.stat().st_ino
+        old_data = (plane.data / "member").stat().st_ino
 
         # The newest release proves what an older one will serve: it must not leave traces in the directory.
         report = recover(plane.root, snapshot, newest_peer)
@@ -62,7 +62,7 @@ def test_a_dead_control_plane_is_recovered_and_the_loss_is_reported(
         assert report.loss.created.listed == ("/registry/pods/default/late",)
         assert report.loss.changed.listed == ("/registry/pods/default/00001", "/registry/pods/default/00003")
         assert report.loss.deleted.listed == ("/registry/pods/default/00002",)
-        assert Path(report.kept[0]).stat().st_ino == old_data
+        assert Path(report.kept[0], "member").stat().st_ino == old_data
         assert sorted(each.stem for each in plane.manifests.iterdir()) == sorted(STOP_ORDER)
         assert plane.data.stat().st_mode & 0o777 == 0o700
         assert all(plane.kubelet.process(name) for name in STOP_ORDER)

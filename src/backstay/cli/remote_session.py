@@ -11,7 +11,7 @@ from backstay.cli.invocation import Invocation
 from backstay.durable.pacing import full_speed
 from backstay.errors.known_values import Shell, typed_in
 from backstay.remote import deployment, diagnosis, links, lock, repairs
-from backstay.remote.recovery import encryption_keys, inspection, journal, preview, steps, tunnels
+from backstay.remote.recovery import encryption_keys, inspection, journal, pki, preview, steps, tunnels
 from backstay.remote.session import Session, serve
 from backstay.remote.statefulset import selinux, volume
 from backstay.resolve.clusters import host_root
@@ -34,7 +34,16 @@ FUNCTIONS = (
     *(encryption_keys.read_keys, encryption_keys.store_keys, encryption_keys.install_keys),
     *(encryption_keys.read_rollback_keys, encryption_keys.plan_rollback_keys, encryption_keys.store_rollback_keys),
     tunnels.offer_etcd,
-    *(steps.back_up, steps.check_rollback, steps.stop_new_member, steps.restore_old_state),
+    *(
+        steps.record,
+        steps.back_up,
+        steps.check_rollback,
+        steps.has_restored_pki,
+        steps.stop_new_member,
+        steps.restore_old_state,
+    ),
+    *(pki.can_follow, pki.store_pki, pki.install_pki),
+    *(pki.read_awaited, pki.check_later, pki.store_later, pki.install_later, pki.restart_later),
 )
 """Everything that can be called on a host."""
 

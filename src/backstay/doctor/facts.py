@@ -328,6 +328,9 @@ class Facts:
     """By program: its moved manifests, if they have different contents."""
     open_recovery: str = ""
     """The option of `recover` that finishes an unfinished recovery."""
+    lacks_saved_pki: bool = False
+    """Whether a recovery has left the keys of a new installation in place."""
+    is_pki_half_changed: bool = False
     open_repair: str = ""
     """The title of an unfinished repair."""
     api_server: ApiServerFacts | None = None

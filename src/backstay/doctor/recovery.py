@@ -166,15 +166,15 @@ def doctor_first(facts: Facts) -> str:
 
 def doctor_on_all_hosts(facts: Facts) -> Command:
     """No command if --hosts cannot reach the other hosts, or already lists as many."""
-    hosts = _all_hosts(facts) if facts.examined_hosts <= len(facts.peers) else ""
+    hosts = all_hosts(facts) if facts.examined_hosts <= len(facts.peers) else ""
     return suggest(OWN, "backstay doctor --hosts {}", hosts) if hosts else NO_COMMAND
 
 
 def _recover_first(facts: Facts) -> str:
-    return use_all_hosts(_all_hosts(facts)) if facts.is_recoverable else doctor_first(facts)
+    return use_all_hosts(all_hosts(facts)) if facts.is_recoverable else doctor_first(facts)
 
 
-def _all_hosts(facts: Facts) -> str:
+def all_hosts(facts: Facts) -> str:
     """The value of --hosts; empty for pods, and for members that share this host."""
     own = [host_of(url) for url in urls_of(facts.flags, ADVERTISED)[:1]]
     hosts = sorted({*own, *(peer.host for peer in facts.peers)} - {"", "localhost"})

@@ -30,7 +30,7 @@ from backstay.doctor.subjects import (
 )
 from backstay.errors.findings import Finding
 
-_OF_KUBECTL = (api_server.not_reached,)
+_OF_KUBECTL = (api_server.not_reached, installation.pki_not_restored)
 _OF_API_SERVER = (
     api_server.manifest_missing,
     api_server.stopped,

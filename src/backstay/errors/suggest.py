@@ -120,7 +120,7 @@ class _Sudo(NamedTuple):
     def written(self, shell: Shell) -> str:
         if not shell.uses_sudo:
             return ""
-        return f"sudo --preserve-env={quoted(self.variables)} " if self.variables else "sudo "
+        return "sudo " + (f"--preserve-env={quoted(self.variables)} " if self.variables else "")
 
 
 class _Program(NamedTuple):

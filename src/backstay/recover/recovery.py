@@ -8,7 +8,7 @@ were moved aside.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -34,6 +34,7 @@ from backstay.recover.host import control_plane
 from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.new_host import FilesOfNewHost, InstallingPlan
 from backstay.recover.host.plan import ID_FORMAT, HostPlan
+from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.join.report import JoinReport
 from backstay.recover.journal import RecoveryJournal
@@ -245,14 +246,16 @@ class Recovery:
         source: SourceFacts | None = None,
         fetched: Path | None = None,
         built: Path | None = None,
+        saved_pki: Mapping[str, bytes] | None = None,
     ) -> RecoverReport:
         """Found a cluster by `plan`. With `source`, the snapshot is not examined again; with `built`, it is not restored again.
 
         The temporary directory `fetched` becomes the plan's `staging`, so that --resume needs neither the repository nor a key.
+        For the same reason, the files of `saved_pki` are stored beside the journal.
 
         Raises `RECOVERY_UNFINISHED`, `RECOVERY_OVERTAKEN`, and the errors of the steps. These errors name the next command.
         """
-        report: RecoverReport = self._begin(plan, Task.BOOTSTRAP, source, fetched, built)
+        report: RecoverReport = self._begin(plan, Task.BOOTSTRAP, source, fetched, built, saved_pki)
         return report
 
     def join(self, plan: JoinPlan, new_files: FilesOfNewHost | None = None) -> JoinReport:
@@ -397,6 +400,11 @@ class Recovery:
             refuse_emptying([loss], cluster_name)
         return loss
 
+    def has_restored_pki(self, before: str = "") -> bool:
+        """Whether a rollback also takes the saved keys away. Raises as `rollback_loss` does."""
+        journal, _ = self._rollback_target(before)
+        return self._work(journal).pki.has_begun
+
     def finished_recovery(self, before: str = "") -> RecoveryJournal | None:
         """The recovery that a rollback takes back, if it is finished and has replaced data. Raises as `rollback_loss` does."""
         journal, _ = self._rollback_target(before)
@@ -436,6 +444,7 @@ class Recovery:
         source: SourceFacts | None = None,
         fetched: Path | None = None,
         built: Path | None = None,
+        saved_pki: Mapping[str, bytes] | None = None,
     ) -> Any:
         tools = self._tools
         with self._locked() as directory:
@@ -446,6 +455,8 @@ class Recovery:
             self.require_stopped_by_hand(plan)
             if fetched is not None and isinstance(plan, InstallingPlan) and plan.staging is not None:
                 move(fetched, plan.staging, tools.disk)
+            if saved_pki:
+                SavedPki(tools.host, directory / plan.id, tools.disk).store(saved_pki)
             journal = journals.create(directory, plan, tools.disk, tools.clock, task)
             journal.after_line = tools.after_line
             tools.after_line("plan", "")

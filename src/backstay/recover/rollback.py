@@ -60,6 +60,8 @@ class OldData(StrEnum):
     PRESENT = "present"
     EMPTY = "empty"
     """A cluster without keys of users, or a new machine as it was."""
+    NEW_INSTALLATION = "new-installation"
+    """Such a cluster too, but somebody has installed it, and it works."""
     MISSING = "missing"
 
 
@@ -159,16 +161,18 @@ def _old_data(plan: HostPlan) -> OldData:
         return OldData.PRESENT
     try:
         with open_old_data(plan) as store:
-            return OldData.EMPTY if fingerprint_of(store).is_empty else OldData.PRESENT
+            if not fingerprint_of(store).is_empty:
+                return OldData.PRESENT
     except BackstayError:
         return OldData.PRESENT if has_database else OldData.MISSING
+    return OldData.NEW_INSTALLATION if isinstance(plan, RecoverPlan) and plan.is_reinstalled else OldData.EMPTY
 
 
 def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
     """Raise `ROLLBACK_REFUSED` if no member has old data. The `typed` name of one allows the return to an empty state."""
     found = {loss.old_data for loss in losses}
     is_named = any(loss.member == typed for loss in losses)
-    if not losses or OldData.PRESENT in found or (OldData.EMPTY in found and is_named):
+    if not losses or found & {OldData.PRESENT, OldData.NEW_INSTALLATION} or (OldData.EMPTY in found and is_named):
         return
     anyway = f". To lose all keys anyway, add {fragment('--cluster-name {}', losses[0].member)}"
     raise errors.ROLLBACK_REFUSED.error(

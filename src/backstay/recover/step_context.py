@@ -14,6 +14,7 @@ from backstay.host.control_plane import ETCD, Component
 from backstay.host.member.find import Members
 from backstay.host.member.interface import HostMember
 from backstay.recover.host.plan import HostPlan
+from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.journal import RecoveryJournal
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking
@@ -65,6 +66,11 @@ class Work(Generic[P_co]):
         if component is None:
             return self._members().unmanaged((str(self.plan.data_directory),))
         return self.member(component)
+
+    @property
+    def pki(self) -> SavedPki:
+        """The saved keys of the cluster, if the host has others."""
+        return SavedPki(self.host, self.journal.path.parent, self.disk)
 
     def _members(self) -> Members:
         return Members(self.host, disk=self.disk, clock=self.clock, aside=self.plan.aside)

@@ -29,7 +29,7 @@ from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.recovery import before_recovery, listed
 from backstay.doctor.subjects import disk, network, quorum, stalls
 from backstay.doctor.subjects.backups import TIMER_MISSING
-from backstay.doctor.subjects.installation import recovery_open
+from backstay.doctor.subjects.installation import pki_not_restored, recovery_open
 from backstay.doctor.subjects.members import two_clusters
 from backstay.doctor.subjects.quorum import diverged
 from backstay.doctor.vitals.ailments import Ailment, Cause, find_ailments
@@ -417,6 +417,8 @@ def _by_rows(
             f"boot each host that does not answer. If it is lost for good, run `{recover}{options('--gone', alike)}`"
         )
         return answer(decision=decision, next_command=on_host(first.host, suggest(OWN, "sudo backstay version")))
+    if first.cause == pki_not_restored.cause:
+        return answer(next_command=suggest(OWN, "backstay recover {} --pki restore", hosts_option))
     if all(row.state == EMPTY for row in rows):
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
     is_above_etcd = first.fault is not None and first.fault.link < Link.QUORUM  # no recovery repairs that

@@ -7,21 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 
 from backstay.doctor.checks import ALL
-from backstay.doctor.diagnosis import Diagnosis, diagnose_with
-from backstay.doctor.facts import Facts
-from backstay.doctor.probes.gather import gather
 from backstay.doctor.repairs.executor import Executor, Plan, RepairResult
-from backstay.doctor.repairs.steps import Machine
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import lock_host
 from backstay.remote.login import Login
 from backstay.remote.session import Session
-from backstay.resolve.recent_changes import save_before_compaction
 from backstay.resolve.recovery.doctor_search import search_for
+from backstay.resolve.recovery.repair import DoctorJob
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,17 +91,19 @@ def make_repair(session: Session, confirmed: HostRepair, request: RepairRequest)
 def _plan(session: Session, request: RepairRequest) -> tuple[Executor, Plan | None, str]:
     host, environment = session.host, session.environment
     login = request.login.settings(environment)
-    search = partial(search_for, login, request.data_dir, None, (), host, environment, selects=True)
-
-    def examine(*, is_repairing: bool = True) -> tuple[Facts, Diagnosis]:
-        facts = gather(search, host, session.clock, session.watch())
-        facts = replace(facts, open_repair="") if is_repairing else facts
-        return facts, diagnose_with([check for check in ALL if check.name in request.checks], facts, request.skipped)
-
-    facts, diagnosis = examine(is_repairing=False)
-    save_history = partial(save_before_compaction, environment=environment, reporter=session)
-    machine = Machine(host, session.disk, session.clock, facts.options, save_history)
-    executor = Executor(machine, examine, session.watch(), has_driver=True, data_dir=facts.selected_dir)
+    job = DoctorJob(
+        host=host,
+        disk=session.disk,
+        clock=session.clock,
+        environment=environment,
+        reporter=session,
+        search=lambda _: search_for(login, request.data_dir, None, (), host, environment, selects=True),
+        checks=[check for check in ALL if check.name in request.checks],
+        skipped=request.skipped,
+        has_driver=True,
+    )
+    facts, diagnosis = job.examine(session.watch())
+    executor = job.executor(facts, session.watch())
     plan = executor.plan(facts, diagnosis, cause=request.cause, is_unattended=request.is_unattended)
     return executor, plan, diagnosis.cause
 

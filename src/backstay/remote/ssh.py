@@ -81,6 +81,8 @@ class RemoteHost(Closing):
 
     def __init__(self, name: str, command: Sequence[str], caller: Caller) -> None:
         self.name = name
+        self.is_busy = False
+        """Whether a call has no answer yet. After Ctrl-C, the next call would get that answer."""
         self._caller = caller
         self._messages: queue.SimpleQueue[dict[str, Any] | None] = queue.SimpleQueue()
         self._linked: Mapping[str, RemoteHost] = {}
@@ -114,7 +116,9 @@ class RemoteHost(Closing):
         encrypted = self._cipher.encrypt(to_json(arguments), self._host_key)
         self._write(json.dumps({"call": name_of(function), "arguments": encrypted, "key": self._cipher.public_key}))
         failure = None
+        self.is_busy = True
         while (message := self._messages.get()) is not None:
+            self.is_busy = "result" not in message and "error" not in message
             match message:
                 case {"result": text}:
                     value = self._cipher.decrypt(text, self._host_key)

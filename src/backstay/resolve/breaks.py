@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
@@ -14,11 +14,13 @@ from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.extra_backups import extra_backups
+from backstay.repository.points.name_conflicts import NAME_SHARED, name_conflicts
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
 from backstay.resolve.repository_names import configured_cluster
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
+from backstay.text.escapes import escaped
 
 
 def warn_of(breaks: Iterable[Finding], reporter: Reporter) -> None:
@@ -81,3 +83,14 @@ def _is_deletion(finding: Finding) -> bool:
 def name_of(repository: Repository, access: Access) -> str:
     """The repository as the user types it."""
     return access.named.entry.name if access.named is not None else repository.store.location
+
+
+def warn_of_shared_names(repository: Repository, points: Sequence[Manifest], reporter: Reporter) -> None:
+    """Warn if two clusters use the same name. Backups that the given identities cannot decrypt are not compared."""
+    for name, clusters in name_conflicts(repository, points).items():
+        reporter.warn(
+            escaped(
+                f"two clusters store their backups under the same name, {name}: {clusters}; rename one cluster in its backstay.toml"
+            ),
+            code=NAME_SHARED.code,
+        )

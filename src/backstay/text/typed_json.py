@@ -11,13 +11,15 @@ import base64
 import dataclasses
 import typing
 from array import array
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from datetime import datetime
 from enum import Enum
 from pathlib import Path
 from types import NoneType, UnionType
 from typing import Any, TypeVar
 
 T = TypeVar("T")
+_FROM_TEXT: Mapping[type, Callable[[str], object]] = {Path: Path, datetime: datetime.fromisoformat}
 
 
 class _ArrayOf:
@@ -41,6 +43,8 @@ def to_json(value: object) -> Any:
         return base64.b64encode(value).decode()
     if isinstance(value, Path):
         return str(value)
+    if isinstance(value, datetime):
+        return value.isoformat()
     return value
 
 
@@ -77,8 +81,8 @@ def _decode(kind: Any, value: Any, where: str, ignores_unknown: bool) -> Any:
         return kind(value)
     if kind in (bytes, bytearray):
         return kind(base64.b64decode(_expect(str, value, where)))
-    if kind is Path:
-        return Path(_expect(str, value, where))
+    if kind in _FROM_TEXT:
+        return _FROM_TEXT[kind](_expect(str, value, where))
     if kind is float and isinstance(value, int):
         return float(value)
     return _expect(kind, value, where)

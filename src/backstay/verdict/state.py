@@ -156,6 +156,8 @@ class Source:
     """Its time for people, in ISO 8601. It decides nothing."""
     shared_name: str = ""
     """The name under which other hosts know it."""
+    title: str = ""
+    """The name for a screen, if `name` has an id."""
 
     # What it contains
     state: KnownState | None = None

@@ -162,6 +162,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         )
     ),
     "manifest-missing": lambda: down(kind=InstallationKind.KUBEADM_FILES),
+    "pki-not-restored": lambda: facts(lacks_saved_pki=True),
     "recovery-open": lambda: facts(open_recovery="--resume"),
     "data-elsewhere": lambda: facts(other_stores=(OtherStore(Path("/var/lib/etcd-real"), 900_000),)),
     "data-removed": lambda: facts(removed_file=RemovedFile("database", Path("/proc/7/fd/10"))),

@@ -16,6 +16,8 @@ from backstay.errors.suggest import (
     Command,
     advice,
     arguments,
+    decode_advice,
+    encode_advice,
     fragment,
     on_host,
     options,
@@ -152,3 +154,11 @@ def test_typing_a_command_runs_nothing_of_it(tmp_path: Path) -> None:
         "true && kill -0 0 | true",
     ):
         assert ["kill", "-0", "0"] in arguments_of(command, tmp_path)
+
+
+def test_a_command_after_a_sudo_that_keeps_variables_gets_no_second_sudo() -> None:
+    """The second one dropped the credentials of the bucket."""
+    with typed_in(Shell(user="root")):
+        command = fragment("{}{}", fragment("sudo --preserve-env={} ", "A,B"), suggest(OWN, "backstay admit near"))
+        assert command == "sudo --preserve-env=A,B backstay admit near"
+        assert decode_advice(encode_advice(command)) == command

@@ -21,7 +21,7 @@ from backstay.recover.first_member import NEVER, RELEASED, VALID_SECONDS, Vote, 
 from backstay.recover.sources.choice import NO_OTHER_HOSTS
 from backstay.recover.votes import votes_of
 from backstay.text.values import MemberId, Revision
-from backstay.verdict.state import HERE, EntryId, MemberState, Source, Status
+from backstay.verdict.state import HERE, Data, EntryId, MemberState, Source, Status
 from tests.support.incidents.cluster_model import FULL, History, fingerprint
 from tests.unit.doctor.healthy import INSTALLATION
 
@@ -47,6 +47,7 @@ def facts(**changed: Any) -> Any:
         "is_healthy": False,
         "why_healthy": "",
         "has_alarm": False,
+        "is_reinstalled": False,
         "running": (),
         "seen": (),
         "disagreeing": (),
@@ -60,7 +61,12 @@ def facts(**changed: Any) -> Any:
         "source": source(),
         "own_data": None,
         "choice": SimpleNamespace(
-            is_named=False, name="the source", known=(), max_key_loss=0.5, elsewhere=NO_OTHER_HOSTS
+            is_named=False,
+            name="the source",
+            own_data=Data.UNKNOWN,
+            known=(),
+            max_key_loss=0.5,
+            elsewhere=NO_OTHER_HOSTS,
         ),
     }
     return SimpleNamespace(**found | changed)

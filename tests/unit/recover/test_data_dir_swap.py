@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import shutil
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -64,6 +65,32 @@ def test_an_exchange_is_taken_back_from_wherever_it_was(exchange: DirectoryExcha
             exchange.rejected.rename(exchange.restored)
 
 
+@pytest.mark.parametrize("forth", [*range(1, 13), None])
+def test_only_what_etcd_owns_moves_wherever_the_exchange_is_killed(forth: int | None, tmp_path: Path) -> None:
+    """A repository in the data directory ended in the directory that the report says to remove."""
+
+    def tree(directory: Path) -> dict[str, str]:
+        return {str(path.relative_to(directory)): path.read_text() for path in directory.rglob("*") if path.is_file()}
+
+    old = {"member/db": "old", "log/wal/0.wal": "old", "member_id": "old"}
+    new = {"member/db": "new", "log/wal/0.wal": "new"}
+    others = {"backups/repository": "theirs", "log/notes": "theirs"}
+    for back in (*range(1, 13), None):
+        exchange = DirectoryExchange.of(tmp_path / str(back) / "etcd", "ID", parts=("log/wal", "member"))
+        for directory, files in ((exchange.live, old | others), (exchange.restored, new)):
+            for name, text in files.items():
+                (directory / name).parent.mkdir(parents=True, exist_ok=True)
+                (directory / name).write_text(text)
+        killed(partial(put_in_place, exchange), forth)
+        assert others.items() <= tree(exchange.live).items()
+        if back is None:
+            put_in_place(exchange, LocalDisk())
+            assert (tree(exchange.live), tree(exchange.kept), exchange.restored.exists()) == (new | others, old, False)
+        killed(partial(take_out, exchange), back)
+        take_out(exchange, LocalDisk())
+        assert (tree(exchange.live), tree(exchange.rejected), exchange.kept.exists()) == (old | others, new, False)
+
+
 @pytest.mark.parametrize("forth", [1, None])
 @pytest.mark.parametrize("back", [1, 2, 3])
 def test_an_etcd_that_a_boot_started_between_two_moves_is_not_taken_for_the_old_data(
@@ -92,7 +119,11 @@ def test_services_restarted_by_a_boot_are_stopped_before_the_exchange(
     etcd = SimpleNamespace(is_running=lambda: not acts, exchange_data=lambda *_: acts.append("exchange"))
     exchange = DirectoryExchange.of(tmp_path / "etcd", "ID")
     plan = SimpleNamespace(
-        components=("etcd",), exchanges=(exchange,), data_directory=exchange.live, data_target=exchange.restored
+        components=("etcd",),
+        exchanges=(exchange,),
+        renames=(exchange,),
+        data_directory=exchange.live,
+        data_target=exchange.restored,
     )
     work: Any = SimpleNamespace(plan=plan, etcd=etcd, members=lambda: [etcd], journal=journal_after_stop())
     control_plane.exchange(work)
@@ -105,7 +136,7 @@ def test_old_data_stays_in_place_if_the_restored_directory_was_deleted(
     monkeypatch.setattr(control_plane, "stop", lambda work: None)
     exchange = DirectoryExchange.of(tmp_path / "etcd", "ID")
     make(exchange.live, "old")
-    plan = SimpleNamespace(exchanges=(exchange,))
+    plan = SimpleNamespace(exchanges=(exchange,), renames=(exchange,))
     work: Any = SimpleNamespace(plan=plan, disk=LocalDisk(), journal=journal_after_stop(exchange.live))
 
     with pytest.raises(RestoredDataLost):

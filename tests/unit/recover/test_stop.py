@@ -89,7 +89,7 @@ def test_a_container_that_the_kubelet_leaves_is_stopped_through_the_runtime(node
         with pytest.raises(StopHere):
             recovery(host, clock).begin(plan)
     assert containers.stopped == ["kube-scheduler"]
-    assert plan.exchanges[0].kept.exists()
+    assert plan.exchanges[0].is_done
 
 
 class StopHere(Exception):

@@ -107,10 +107,16 @@ def plan_restore(
     point.require_revision(at)
     if directory is not None:
         snapshot_restore.refuse_occupied_targets(directory.targets, directory.parent)
-    elif target.exists() or target.is_symlink():
-        raise errors.TARGET_EXISTS.error(f"`{target}` exists", where=str(target))
+    else:
+        refuse_existing_file(target)
     read = [run for run in manifest.runs if run.kind is not ObjectClass.COMPANIONS]
     return PointPlan(manifest, facts, at, target, directory, len(read), sum(run.size for run in read), facts.file.size)
+
+
+def refuse_existing_file(target: Path) -> None:
+    """Raise `TARGET_EXISTS` if anything has the name `target`."""
+    if target.exists() or target.is_symlink():
+        raise errors.TARGET_EXISTS.error(f"`{target}` exists", where=str(target))
 
 
 def restore(

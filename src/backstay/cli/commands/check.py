@@ -8,10 +8,10 @@ from backstay.backups.restore.verify import verify
 from backstay.cli.commands.verify import as_data, as_text
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import switch_option
-from backstay.cli.output.backups import say_shared_names
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity, worst
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.resolve.breaks import warn_of_shared_names
 from backstay.snapshot.verify import Level
 
 
@@ -34,7 +34,7 @@ def check(call: RepositoryCall, *, read_data: bool) -> int:
     level = Level.INTACT if read_data else Level.LISTED
     with call.progress() as progress, call.opened(writes=True) as opened:
         catalogue = read_catalogue(opened)
-        say_shared_names(opened, catalogue.points, call.reporting)
+        warn_of_shared_names(opened, catalogue.points, call.reporting)
         verified = verify(
             opened,
             catalogue,

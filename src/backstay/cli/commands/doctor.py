@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import logging
 import sys
-from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,6 +13,7 @@ from backstay import errors
 from backstay.cli import invocation
 from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.cli.context import Call, own_command
+from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import ask_password, connection_options, given_flags
@@ -26,33 +24,27 @@ from backstay.cli.output.findings import exit_status
 from backstay.cli.output.sudo import as_typed
 from backstay.cluster.flag_table import minor_of
 from backstay.doctor.checks import ALL
-from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose_with
-from backstay.doctor.facts import Facts
-from backstay.doctor.probes.gather import Search, gather
+from backstay.doctor.diagnosis import CAUSES
+from backstay.doctor.probes.gather import Search
 from backstay.doctor.repairs.executor import Executor, Plan, RepairResult
-from backstay.doctor.repairs.steps import Machine
 from backstay.doctor.rule import Check
-from backstay.doctor.subjects import releases, stalls
+from backstay.doctor.subjects import releases
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.findings import catalogue
-from backstay.errors.known_values import owning_etcd
 from backstay.host import LocalHost
-from backstay.host.manual import ManualHost
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.recent_changes import save_before_compaction
 from backstay.resolve.recovery.doctor_search import host_to_examine, search_for
+from backstay.resolve.recovery.repair import DoctorJob
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
 
 if TYPE_CHECKING:
     from backstay.remote.statefulset.connection import Target
-
-_log = logging.getLogger(__name__)
 
 NAMES = {check.name: check for check in ALL}
 
@@ -179,43 +171,27 @@ def command(
         connection = ask_password(connection)
     is_debug = "true" in given_flags(click.get_current_context()).get("debug", ())
 
-    def examine(progress: Progress, checks: Sequence[Check] = checks) -> tuple[Facts, Diagnosis]:
-        def find() -> Search:
-            search = search_for(connection, data_dir, snapshot, backups, host, environment)
-            if is_debug and search.discovery is not None:
-                search = replace(search, looked_at=(*search.looked_at, *search.discovery.looked_at))
-            return replace(
-                search,
-                unpacking=replace(unpacking, progress=progress),
-                probe=probe,
-                upgrade_to=before_upgrade,
-                seen=survivors,
-                takes_vitals=stalls.stalls in checks,
-            )
+    def search(progress: Progress) -> Search:
+        found = search_for(connection, data_dir, snapshot, backups, host, environment)
+        if is_debug and found.discovery is not None:
+            found = replace(found, looked_at=(*found.looked_at, *found.discovery.looked_at))
+        reading = replace(unpacking, progress=progress)
+        return replace(found, unpacking=reading, probe=probe, upgrade_to=before_upgrade, seen=survivors)
 
-        with owning_etcd(isinstance(host, ManualHost)):
-            facts = gather(find, host, call.clock, progress)
-            diagnosis = diagnose_with(checks, facts, skipped)
-        if checks:
-            _log.info(
-                "the cause is `%s`; findings: %s", diagnosis.cause, [finding.code for finding in diagnosis.findings]
-            )
-        return facts, diagnosis
-
-    def examine_during_repair() -> tuple[Facts, Diagnosis]:
-        facts = replace(examine(SilentProgress(), ())[0], open_repair="")
-        return facts, diagnose_with(ALL, facts)
-
-    with call.progress() as progress:
-        facts, diagnosis = examine(progress)
-    output.report_unacceptable(call, facts.accepted_codes)
-    save_history = partial(save_before_compaction, environment=environment, reporter=call.reporting)
-    executor = Executor(
-        Machine(host, LocalDisk(), call.clock, facts.options, save_history),
-        examine_during_repair,
-        SilentProgress(),
-        data_dir=facts.selected_dir,
+    job = DoctorJob(
+        host=host,
+        disk=LocalDisk(),
+        clock=call.clock,
+        environment=environment,
+        reporter=call.reporting,
+        search=search,
+        checks=checks,
+        skipped=skipped,
     )
+    with call.progress() as progress:
+        facts, diagnosis = job.examine(progress)
+    output.report_unacceptable(call, facts.accepted_codes)
+    executor = job.executor(facts, SilentProgress())
     plan = Plan(executor.last().repair, Executor.undo) if undo else None
     if fix and (plan := executor.plan(facts, diagnosis, cause=cause, is_unattended=call.yes)) is None:
         report_no_repair(call, cause, diagnosis.cause, has_repair=diagnosis.repair is not None)
@@ -227,9 +203,9 @@ def command(
         click.echo(f"Warning: {warning}", err=True)
     if plan is not None and not call.dry_run:
         call.confirm("Do this now?")
-        with call.progress() as progress:
-            outcome = plan.carry_out(replace(executor, progress=progress))
-            facts, diagnosis = examine(progress)
+        with outliving_the_terminal(), call.progress() as progress:
+            outcome = plan.carry_out(job.executor(facts, progress))
+            facts, diagnosis = job.examine(progress)
     if host.root == Path("/"):  # otherwise the user types the next command on another machine
         diagnosis = replace(diagnosis, next_command=as_typed(diagnosis.next_command, environment))
     call.show(

@@ -21,7 +21,6 @@ from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import (
     SEALED,
     say_other_clusters,
-    say_shared_names,
     verified_cell,
 )
 from backstay.cli.output.copies import copy_plain, show_of_first
@@ -39,7 +38,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import rank
 from backstay.repository.repository import Repository
 from backstay.resolve.all_copies import AllCopies
-from backstay.resolve.breaks import warn_of_breaks
+from backstay.resolve.breaks import warn_of_breaks, warn_of_shared_names
 from backstay.resolve.folders import is_folder
 from backstay.text.plural import counted
 from backstay.text.times import need_seconds
@@ -124,7 +123,7 @@ def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, p
     if place.name == copies.names[0]:  # the other places would say the same
         points = _points(place, cluster, state)
         warn_of_breaks(repository, copies.access_to(place.name), cluster, call.reporting)
-        say_shared_names(repository, points, call.reporting)
+        warn_of_shared_names(repository, points, call.reporting)
         say_other_clusters(catalogue, cluster, call.reporting)
         if call.output is Format.TABLE and not _keeps_changes(copies, place.name, points):
             listing = replace(listing, spans=spans_of(repository, points, call.reporting))

@@ -20,7 +20,7 @@ from backstay.cli.grammar import TextType
 from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
-from backstay.cli.output.backups import say_other_clusters, say_shared_names
+from backstay.cli.output.backups import say_other_clusters
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
@@ -36,6 +36,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import DRILLED, Fact, rank, read_facts
 from backstay.repository.points.selection import choose_point
+from backstay.resolve.breaks import warn_of_shared_names
 from backstay.resolve.folders import is_folder
 from backstay.resolve.repositories import state_of
 from backstay.resolve.repository_names import Named
@@ -166,7 +167,7 @@ def verify_backups(
             catalogue = read_catalogue(opened)
             points = [point for point in catalogue.points if cluster in ("", point.cluster)]
             say_other_clusters(catalogue, cluster, call.reporting)
-            say_shared_names(opened, points, call.reporting)
+            warn_of_shared_names(opened, points, call.reporting)
             facts = read_facts(opened)
             if every:
                 chosen = due_first(points, facts, level)

@@ -44,7 +44,7 @@ def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None
     context = click.get_current_context()
     for parameter in context.command.params:
         is_typed = context.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE
-        if is_typed and {way, *allowed, *_ALWAYS}.isdisjoint(parameter.opts):
+        if is_typed and isinstance(parameter, click.Option) and {way, *allowed, *_ALWAYS}.isdisjoint(parameter.opts):
             raise errors.USAGE.error(
                 f"{parameter.opts[-1]} cannot be used with {way}",
                 next_step=f"leave that option out, or run the command on one host, without {way}",

@@ -16,8 +16,6 @@ from backstay.cli.output.times import time_plain as time_plain
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.tags import all_tags
-from backstay.repository.points.name_conflicts import NAME_SHARED, name_conflicts
-from backstay.repository.repository import Repository
 from backstay.text.plural import counted
 from backstay.text.values import Revision, compaction_text, size_text
 
@@ -219,17 +217,6 @@ def state_plain(state: State, facts: PointFacts, keys: int | None = None) -> dic
         "time": None if time is None else time_plain(time),
         "keys": facts.keys if state.revision is None else keys,
     }
-
-
-def say_shared_names(repository: Repository, points: Sequence[Manifest], reporting: Reporting) -> None:
-    """Warn if two clusters use the same name. Backups that the given identities cannot decrypt are not compared."""
-    for name, clusters in name_conflicts(repository, points).items():
-        reporting.warn(
-            printable(
-                f"two clusters store their backups under the same name, {name}: {clusters}; rename one cluster in its backstay.toml"
-            ),
-            code=NAME_SHARED.code,
-        )
 
 
 def say_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting) -> None:

@@ -34,6 +34,7 @@ from backstay.host.service_commands import manager_of
 from backstay.host.silent_mounts import is_below
 from backstay.recover import journal
 from backstay.recover.host.facts import files_of
+from backstay.recover.host.saved_pki import awaited_pki
 from backstay.recover.states import (
     ON_STANDBY,
 )
@@ -127,9 +128,12 @@ def _unused_peer_port(facts: Facts, host: Host) -> int | None:
 
 def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
     """Add what the files of the installation show."""
-    etcd, recovery = facts.installation, ""
+    etcd = facts.installation
+    recovery = ""
+    pki = None
     with contextlib.suppress(BackstayError, OSError):
         recovery = journal.option_to_finish(host, LocalDisk(), clock, facts.selected_dir)
+        pki = None if recovery else awaited_pki(host, LocalDisk(), facts.now)
     has_static_pods = facts.server is None and facts.discovery is not None and bool(facts.discovery.static_pods)
     has_static_pods &= facts.is_pod or not facts.selected_dir or facts.api_server is not None
     directories = [host.path(directory) for directory in _PROGRAM_DIRECTORIES]
@@ -143,6 +147,8 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         clock=host.clock(),
         missing_programs=frozenset(name for name in PROGRAMS if not any((d / name).exists() for d in directories)),
         open_recovery=recovery,
+        lacks_saved_pki=pki is not None,
+        is_pki_half_changed=pki is not None and pki.has_begun,
         open_repair=repair_journal.open_title(host, clock, facts.selected_dir),
         masked_unit=masked_unit(host),
         moved_manifest=next(iter(moved[ETCD]), None),

@@ -94,6 +94,14 @@ RECOVERY_OPEN = declare(
     "run `sudo backstay recover --rollback`. If this host only waits after --stand-by, continue the recovery on the other "
     "hosts",
 )
+PKI_NOT_RESTORED = declare(
+    "pki-not-restored",
+    Severity.WARNING,
+    "The recovered cluster runs with other keys than it had, so its nodes and users are locked out. A new installation has "
+    "made these keys, and the recovery has left them in place.",
+    "`sudo backstay recover --pki restore` puts the saved keys back. If all nodes and users have the new ones, add this code to "
+    "`accept_warnings` instead",
+)
 REPAIR_OPEN = declare(
     "repair-open",
     Severity.ERROR,
@@ -114,6 +122,12 @@ def installation(facts: Facts) -> Iterator[Finding]:
     if facts.open_recovery:
         go_on = suggest(OWN, "backstay recover {}", Command(facts.open_recovery))
         yield RECOVERY_OPEN.at("this host", f"`{go_on}` finishes the recovery")
+    if facts.is_pki_half_changed:
+        yield replace(
+            PKI_NOT_RESTORED.at("this host", "the change of its keys was interrupted"), severity=Severity.ERROR
+        )
+    elif facts.lacks_saved_pki:
+        yield PKI_NOT_RESTORED.at("this host", "it does not have the CA and the key for tokens of the backup")
     if facts.unreadable and not facts.serves:
         yield PERMISSION_MISSING.at("this host", f"no permission to read {', '.join(map(str, facts.unreadable))}")
     if server is not None and not server.has_etcd:
@@ -179,6 +193,19 @@ def _uses_other_hosts(facts: Facts) -> bool:
 def repair_open(facts: Facts, proof: Finding) -> Advice:
     """Finish the repair."""
     return suggest(OWN, "sudo backstay doctor --fix --cause repair-open", note="--undo takes it back instead")
+
+
+def _role_of_pki(facts: Facts, proof: Finding) -> Role:
+    """Half changed files look like wrong certificates, whose repair would do harm."""
+    return Role.URGENT if facts.is_pki_half_changed else Role.RISK
+
+
+@rule(Link.KUBECTL, PKI_NOT_RESTORED.code, PKI_NOT_RESTORED, role=_role_of_pki)
+def pki_not_restored(facts: Facts, proof: Finding) -> Advice:
+    """Put the saved keys back, on all hosts at once."""
+    if hosts := recovery.all_hosts(facts):
+        return suggest(OWN, "backstay recover --hosts {} --pki restore", hosts)
+    return suggest(OWN, "sudo backstay recover --pki restore")
 
 
 @rule(Link.HOST, "recovery-open", RECOVERY_OPEN, role=Role.URGENT)

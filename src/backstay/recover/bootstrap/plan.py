@@ -29,6 +29,7 @@ from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import (
     ID_FORMAT,
     Owner,
+    PkiAction,
     PlannedStep,
 )
 from backstay.recover.peers import client_url_of
@@ -138,6 +139,8 @@ class RecoverPlan(new_host.InstallingPlan):
     """The names of those `others` that nobody expects: a person has given them up, or they have never run."""
     old_position: DataPosition | None = None
     """Of the data that is replaced. None if it serves users: whoever confirms that gives up their further writes too."""
+    pki: PkiAction = PkiAction.NONE
+    is_reinstalled: bool = False
 
     @property
     def expected(self) -> tuple[OtherHost, ...]:
@@ -205,7 +208,9 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     files = options.new_files.to_install() if options.new_files is not None else ()
     times = (options.drill_times or WITHOUT_A_DRILL).scaled_to(facts.source.file_size)
     steps = _steps(facts, restore, program, exchanges, host["aside"], times, is_drilled=options.is_drilled)
-    notices = _notices(facts, restore, why_offline, options)
+    pki = options.lockout.action(options.pki, is_whole_cluster=_has_all_hosts(facts, options))
+    steps = _with_pki(steps, pki)
+    notices = [*options.lockout.notices, *_notices(facts, restore, why_offline, options)]
     notices += lease_notices(facts.source, stale_ttl, is_complete=not why_incomplete, keeps_all=options.keeps_leases)
     notices += foreign_lease_notices(choice.foreign_leased_keys, is_complete=not why_incomplete)
     if options.new_files is not None:
@@ -223,7 +228,9 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         source_age=age.total_seconds() if age is not None else 0.0,
         why_others_unknown=why_others_unknown,
         files=files,
-        reminders=options.new_files.reminders if options.new_files is not None else choice.lockout,
+        reminders=options.new_files.reminders if options.new_files is not None else options.lockout.notices,
+        pki=pki,
+        is_reinstalled=facts.is_reinstalled,
         lasting_keys=choice.lasting_keys,
         is_of_kubernetes=bool(facts.source.kubernetes_prefix) or facts.api_server_port is not None,
         missing_keys=choice.missing_keys,
@@ -265,6 +272,19 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         addresses=tuple(_addresses(facts)),
         given_up=tuple(member.name for member in facts.running),
     )
+
+
+def _has_all_hosts(facts: RecoverFacts, options: RecoverOptions) -> bool:
+    return options.is_stopped_first or len(_gone(facts, options)) == len(facts.old.joining)
+
+
+def _with_pki(steps: list[PlannedStep], pki: PkiAction) -> list[PlannedStep]:
+    """The keys change while nothing runs."""
+    if pki is not PkiAction.RESTORE:
+        return steps
+    title = "put the saved CAs, certificates and kubeconfigs in place, keep the present ones, and restart the kubelet"
+    before = [step.name for step in steps].index("exchange")
+    return [*steps[:before], PlannedStep("pki", title, 1.0), *steps[before:]]
 
 
 def _gone(facts: RecoverFacts, options: RecoverOptions) -> tuple[str, ...]:
@@ -441,6 +461,8 @@ def _situation(facts: RecoverFacts, options: RecoverOptions) -> str:
     name, data = facts.cluster_name, facts.choice.own_data
     if options.new_files is not None:
         return "this host is new, and has no data"
+    if facts.is_reinstalled:
+        return f"the host {name} was installed again, and its etcd has a new cluster"
     if facts.is_database_removed:
         return f"etcd on {name} runs, but its database is no longer in its data directory"
     if facts.is_healthy:
@@ -458,8 +480,10 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
         notices.append("you must stop etcd first, because it was started by hand")
     elif is_by_hand and replaces_served_data(facts):
         notices.append(
-            f"the cluster of `{facts.cluster_name}` serves ({facts.why_healthy}); to replace its data, you have to "
-            "type the name of this host's etcd member"
+            Routine(
+                f"the cluster of `{facts.cluster_name}` serves ({facts.why_healthy}); to replace its data, you have to "
+                "type the name of this host's etcd member"
+            )
         )
     if is_by_hand and (objection := objection_to(facts)) is not None:  # a name that is given in advance overrules it
         notices.append(objection.what)
@@ -500,7 +524,9 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
     if is_by_hand and facts.choice.is_named and facts.other_directories:
         listed = ", ".join(map(str, facts.other_directories))
         notices.append(
-            f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"
+            Routine(
+                f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"
+            )
         )
     notices += restore.notices
     return notices

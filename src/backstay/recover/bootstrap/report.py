@@ -9,11 +9,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from backstay.backups.restore.server_check import ServerAnswer
-from backstay.errors.suggest import advice, fragment
+from backstay.errors.suggest import ROUTINE, advice, fragment, suggest
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.recover.bootstrap import steps
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss, nothing, unknown
 from backstay.recover.bootstrap.plan import RecoverPlan, staging_beside
+from backstay.recover.host.plan import PkiAction
 from backstay.recover.sources.candidate import Kind, unpacking_for
 from backstay.recover.sources.rows import SourceRow
 from backstay.recover.step_context import Work
@@ -64,6 +65,9 @@ class RecoverReport:
     """If a member's log is a part of the source: why that may lack writes."""
     start_command: str = ""
     """For an etcd that is started by hand, and so does not run yet: the command that starts it."""
+    routine_notes: tuple[str, ...] = ()
+    """Those `notes` that leave nothing to do."""
+    pki: PkiAction = PkiAction.NONE
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,25 +88,14 @@ class RollbackReport:
     start_command: str = ""
 
 
-SAVE_NOW = "take a new snapshot now: backstay snapshot save FILE"
-"""The new log continues no older backup. Whoever makes a backup removes this reminder."""
-_AFTER_LOSS = (
-    "restart the kubelet on every node: systemctl restart kubelet",
-    "restart clients that watch the API and do not relist by themselves: kube-proxy, the CNI, operators",
-    "check that the objects are as you expect: kubectl get nodes,pv,pvc,services -A",
-)
-_RESTART_K0S_WORKERS = "restart k0s on every worker, and with it the kubelet: systemctl restart k0sworker"
-_AFTER_LOSS_WITHOUT_KUBERNETES = (
-    "restart the programs that use this etcd: they may have cached data that it no longer has",
-)
-
-
-def reminders_after(*, lost_nothing: bool, is_of_kubernetes: bool, is_k0s: bool = False) -> tuple[str, ...]:
+def reminders_after_loss(*, is_of_kubernetes: bool, is_k0s: bool = False) -> tuple[str, ...]:
     """Without a loss, no client has cached anything that etcd lacks, and its watches start again by themselves."""
-    after_loss: tuple[str, ...] = _AFTER_LOSS if is_of_kubernetes else _AFTER_LOSS_WITHOUT_KUBERNETES
+    if not is_of_kubernetes and not is_k0s:
+        return ("restart the programs that use this etcd: they may have cached data that it no longer has",)
+    nodes = f"restart the kubelet on every node: `{suggest(ROUTINE, 'sudo systemctl restart kubelet')}`"
     if is_k0s:
-        after_loss = (_RESTART_K0S_WORKERS, *_AFTER_LOSS[1:])
-    return (SAVE_NOW,) if lost_nothing else (*after_loss, SAVE_NOW)
+        nodes = f"restart k0s on every worker: `{suggest(ROUTINE, 'sudo systemctl restart k0sworker')}`"
+    return (nodes, "restart kube-proxy, the CNI and operators, unless they relist by themselves")
 
 
 def report(work: Work[RecoverPlan]) -> RecoverReport:
@@ -118,7 +111,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     comparisons = [*proved.get("comparisons", ()), *asked.get("comparisons", ())]
     unique = {comparison["what"]: ServerAnswer(**comparison) for comparison in comparisons}
     guarded = journal.result("seal") or {}
-    notes = [note for result in (proved, asked, served, guarded) for note in result.get("notes", ())]
+    routine = [note for result in (proved, asked, served) for note in result.get("notes", ())]
     exchanged = journal.result("exchange") or {}
     kept = tuple(exchanged.get("kept", ()))
     aside = plan.aside
@@ -128,11 +121,12 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         else []
     )
     restored = journal.result("restore") or {}  # earlier releases did not write the next three fields
-    notes += restored.get("notes", ())
+    routine += restored.get("notes", ())
+    notes = [*routine, *guarded.get("notes", ())]
     before, after = restored.get("revisions", (plan.revision_before, plan.revision_after))
     why_incomplete = restored.get("why_incomplete", plan.why_incomplete) or plan.why_others_unknown
     is_k0s = any(component.supervisor is Supervisor.K0S for component in plan.components)
-    reminders = reminders_after(lost_nothing=not why_incomplete, is_of_kubernetes=plan.is_of_kubernetes, is_k0s=is_k0s)
+    reminders = reminders_after_loss(is_of_kubernetes=plan.is_of_kubernetes, is_k0s=is_k0s) if why_incomplete else ()
     row = plan.sources[0] if plan.sources and plan.why_incomplete else None
     unread = [
         f"{place.name} was not read: {place.problem}" for place in plan.sources if place.kind == Kind.LOCATION.value
@@ -169,6 +163,8 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         data_directory=str(plan.data_directory),
         why_incomplete=why_incomplete if plan.adopts_log else "",
         start_command=plan.start_command,
+        routine_notes=tuple(routine),
+        pki=plan.pki,
     )
 
 

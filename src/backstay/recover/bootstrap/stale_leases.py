@@ -14,6 +14,7 @@ from datetime import timedelta
 
 from backstay.snapshot.restore import SourceFacts
 from backstay.snapshot.restore.leases import describe_leases, list_keys
+from backstay.text.notices import Routine
 from backstay.text.plural import counted
 from backstay.text.values import span_text
 
@@ -43,7 +44,9 @@ def lease_notices(source: SourceFacts, stale_ttl: int, *, is_complete: bool, kee
             "again; `--lease keep` keeps them"
         )
     if others:
-        yield f"keeps {describe_leases(others)}: the TTL is {span_text(timedelta(seconds=others[0].ttl))} or longer"
+        yield Routine(
+            f"keeps {describe_leases(others)}: the TTL is {span_text(timedelta(seconds=others[0].ttl))} or longer"
+        )
 
 
 def foreign_lease_notices(keys: Sequence[str], *, is_complete: bool) -> Iterator[str]:

@@ -82,6 +82,15 @@ def exchange(work: Work[RecoverPlan]) -> Result:
     return control_plane.exchange(work)
 
 
+def install_pki(work: Work[RecoverPlan]) -> Result:
+    """Give the host the saved keys. Every program is stopped, so each reads them when it starts."""
+    control_plane.stop_again(work)
+    work.progress.begin("putting the saved keys in place", None)
+    work.pki.install(work.clock)
+    work.pki.finish()
+    return {}
+
+
 def guard_manifest(work: Work[RecoverPlan]) -> Result:
     """Change etcd's manifest, so that it names only this host as a member."""
     (member,) = cluster_of(work.plan).members
@@ -110,6 +119,7 @@ ACTS: Mapping[str, Act] = {
     "restore": new_data.restore,
     "prove": prove,
     "files": install_files,
+    "pki": install_pki,
     "exchange": exchange,
     "kubelet": restart_kubelet,
     "seal": guard_manifest,

@@ -174,7 +174,8 @@ def exchange(work: Work[HostPlan]) -> Result:
 
 def _open_to_etcd(plan: HostPlan, disk: Disk) -> None:
     """Give the data directory its owner and mode, but not the other files in it. It may be gone, or somebody has made it anew."""
-    directory, owner = plan.data_directory, plan.owner
+    directory = plan.data_directory
+    owner = plan.owner
     with translated(directory):
         if not directory.exists():
             make_parents(disk, directory)

@@ -21,7 +21,7 @@ from cryptography import x509
 from backstay import errors
 from backstay.backups.restore.companions import write_companions
 from backstay.durable import Disk, make_parents, translated, write_durable
-from backstay.errors.suggest import advice, fragment
+from backstay.errors.suggest import ROUTINE, advice, fragment, suggest
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.host import Host, UnitState
 from backstay.host.control_plane import ETCD, KUBELET, Supervisor
@@ -73,7 +73,7 @@ class FilesOfNewHost(HostFiles):
     def reminders(self) -> tuple[str, ...]:
         """What a person must do after the recovery."""
         return (
-            "let the kubelet start at boot: systemctl enable kubelet",
+            f"let the kubelet start at boot: `{suggest(ROUTINE, 'sudo systemctl enable kubelet')}`",
             *(self.relocation.reminders if self.relocation is not None else ()),
         )
 

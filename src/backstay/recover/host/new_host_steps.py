@@ -30,8 +30,11 @@ def remove_staging(work: Work[new_host.InstallingPlan]) -> None:
 
 
 def uninstall_files(work: Work[new_host.InstallingPlan]) -> None:
-    """Undo `install_files`, and remove what was fetched."""
+    """Undo `install_files`, put the keys of the host back, and remove what was fetched."""
     remove_staging(work)
+    if work.pki.has_begun:
+        control_plane.stop_again(work)
+    work.pki.uninstall(work.clock)
     if work.journal.has_begun("files"):
         new_host.uninstall(work.plan, work.plan.files, work.journal.path.parent, work.disk)
         control_plane.remove_empty(work.plan.aside)

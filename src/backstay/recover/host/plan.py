@@ -7,6 +7,7 @@ process can resume it. So a new field needs a default, and no field may be renam
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 from pathlib import Path
 
 from backstay.etcd.connection_options import Credentials
@@ -17,6 +18,22 @@ from backstay.recover.states import NEW_HOST_STEP
 
 ID_FORMAT = "%Y%m%dT%H%M%SZ"
 """The format of a plan's id, which is its start time."""
+
+
+class PkiAction(StrEnum):
+    """What a recovery does if the host has other CAs or keys for tokens than the backup."""
+
+    NONE = ""
+    RESTORE = "restore"
+    KEEP = "keep"
+    """The saved keys wait beside the journal, and `doctor` reminds of them."""
+    KEEP_ROTATED = "keep-rotated"
+    """The same cluster has got other keys since, so nobody is locked out."""
+
+    @property
+    def stores_keys(self) -> bool:
+        """Whether the saved keys are written beside the journal."""
+        return self in (PkiAction.RESTORE, PkiAction.KEEP)
 
 
 @dataclass(frozen=True, slots=True)

@@ -156,7 +156,7 @@ def _notices(facts: JoinFacts, voters: tuple[str, ...]) -> Iterator[str]:
     if len(voters) == 1:
         yield Routine(f"until this host has joined, do not stop or restart {voters[0]}: no other member has the data")
     if facts.why_healthy:
-        yield f"you have to type the name of the member on this host, because {facts.why_healthy}"
+        yield Routine(f"you have to type the name of the member on this host, because {facts.why_healthy}")
     if facts.rivals:
         listed = ", ".join(map(str, facts.rivals))
         yield f"the kubelet also runs these copies of manifests, so backstay moves them out of its directory for good: {listed}"

@@ -37,6 +37,10 @@ class JoinReport:
     journal: str
     problem: str = ""
     """The verdict after the join, unless it is "healthy"."""
+    backups: tuple[str, ...] = ()
+    """The backups that were made afterwards, as REPO@BACKUP."""
+    routine_notes: tuple[str, ...] = ()
+    """Those `notes` that leave nothing to do."""
 
 
 def report(work: Work[JoinPlan]) -> JoinReport:
@@ -62,4 +66,5 @@ def report(work: Work[JoinPlan]) -> JoinReport:
         next_hosts=tuple(host for host in plan.remaining if host not in present),
         next_command=plan.join_command(compared["members"][0]["id"]),
         journal=str(journal.path),
+        routine_notes=tuple((journal.result(API_SERVER) or {}).get("notes", ())),
     )

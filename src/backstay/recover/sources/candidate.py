@@ -13,11 +13,13 @@ from backstay.errors.suggest import OWN, Command, options, suggest
 from backstay.history.last_backups import LastBackup
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot import roll_forward
 from backstay.snapshot.opened import OpenedStore, Unpacking
 from backstay.sources import Source
 from backstay.telemetry import Progress
+from backstay.text.times import moment_text
 from backstay.verdict.source_options import SourceOptions
 
 
@@ -171,6 +173,21 @@ class Candidate:
         backup = (self.backup or self).options
         at = options("--at", [backup.at] if backup.at else [])
         return suggest(OWN, "sudo backstay restore {}{} --companions {}", backup.text, at, directory)
+
+    @property
+    def title(self) -> str:
+        """Its name on a screen. A state in a repository is named by its time, because an id tells a person nothing."""
+        if self.kind not in (Kind.BACKUP, Kind.ARCHIVE) or not self.options.at:
+            return self.name
+        repository = self.options.text
+        if self.time is not None:
+            what = "backup" if self.backup is None and self.kind is Kind.BACKUP else "state"
+            title = f"the {what} of {moment_text(self.time, SystemClock().now(), seconds=True)} UTC ({repository})"
+        elif self.backup is not None:
+            title = f"revision {self.revision} in {self.backup.title}"
+        else:
+            return self.name
+        return f"{title}, before many keys were deleted" if self.is_before_deletion else title
 
     @property
     def is_before_proven_break(self) -> bool:

@@ -93,8 +93,6 @@ class SourceChoice:
     rows: tuple[SourceRow, ...]
     is_named: bool
     notices: tuple[str, ...] = ()
-    lockout: tuple[str, ...] = ()
-    """Who cannot use the recovered cluster with the keys of this host. The plan and the report both say it."""
     why_not_newest: str = ""
     """Names another source that has, or may have, data which this one lacks."""
     replaces_new_cluster: bool = False
@@ -201,8 +199,8 @@ def choose(
 
     # What must a person know?
     row, *runners_up = _rows(comparison, reading)
-    notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
-    notices += _fates(comparison, reading.candidate, released=(*continued, *given_up))
+    notices = [*lacks[:RUNNERS_UP], *_named_in_full(given_up), *reading.notes, *_doubts(comparison, reading, row.title)]
+    notices += map(Routine, _fates(comparison, reading.candidate, released=(*continued, *given_up)))
     comparison.add_last_states(usual)
     notices += _last_states(comparison, reading.state, command_for)
     if is_named and own is not None and _leaves_log_out(reading, own):
@@ -287,6 +285,11 @@ def _given_up(
                 continue  # taking the newest data does not decide whether a deletion was intended
         given_up.append(other)
     return given_up
+
+
+def _named_in_full(given_up: Sequence[Candidate]) -> Iterator[str]:
+    if given_up:
+        yield Routine(f"this recovery gives up {', '.join(one.name for one in given_up)}")
 
 
 def _leaves_log_out(chosen: Reading, own: MemberFiles) -> bool:
@@ -434,9 +437,9 @@ def _describe_lacks(comparison: SourceComparison, others: Sequence[Candidate], c
     """One sentence for all sources of which the same is true, such as the copies of one backup."""
     names: dict[str, list[str]] = {}
     for other in others:
-        names.setdefault(_describe_lack(comparison, other, chosen), []).append(other.name)
+        names.setdefault(_describe_lack(comparison, other, chosen), []).append(other.title)
     return [
-        f"{first} {lack}" + (f"; likewise {', '.join(alike[:RUNNERS_UP])}" if alike else "")
+        f"{first} {lack}" + (f"; likewise {counted(len(alike), 'other source')}" if alike else "")
         for lack, (first, *alike) in names.items()
     ]
 
@@ -446,7 +449,7 @@ def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: Known
         return f"may have newer data, but cannot be read: {_short_problem(comparison, other)}"
     theirs = comparison.states[other].fingerprint
     what = "newer data" if chosen.relation_to(comparison.states[other]) is Relation.BEHIND else "other data"
-    numbers = f"revision {theirs.revision}; keys that the result lacks: {missing_keys(chosen.fingerprint, theirs)}"
+    numbers = f"keys that the result lacks: {missing_keys(chosen.fingerprint, theirs)}"
     is_related = chosen.relation_to(comparison.states[other]) is not Relation.UNRELATED
     if is_related and (rewritten := differing_values(chosen.fingerprint, theirs)):
         numbers += f"; values that differ at the same revision, and may be damaged: {rewritten}"
@@ -454,12 +457,15 @@ def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: Known
     return f"has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
 
 
-def _doubts(comparison: SourceComparison, reading: Reading) -> Iterator[str]:
+def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Iterator[str]:
+    """A backup that this host has made is of its cluster, even if the host has another CA now."""
     state = reading.state
     if state.fingerprint.is_empty and reading.facts is not None and reading.facts.kubernetes_prefix:
-        yield f"{reading.name} may be the wrong source: {EMPTY}"
+        yield f"{title} may be the wrong source: {EMPTY}"
     elif why := _why_foreign(comparison.member, reading):
-        yield f"{reading.name} may be the wrong source: {why}"
+        doubt = f"{title} may be the wrong source: {why}"
+        is_own_backup = reading.local.files is None and comparison.has_origin(reading.candidate)
+        yield Routine(doubt) if is_own_backup else doubt
     if reading.unread is not None:
         yield Routine(f"the records of {reading.name} are not verified yet; if they are damaged, backstay plans again")
     if reading.local.files is None and (warning := reading.candidate.extra_backup_warning()):
@@ -489,7 +495,7 @@ def _last_states(comparison: SourceComparison, chosen: KnownState, command_for: 
     for revision, before in by_revision.items():
         if revision != chosen.fingerprint.revision:
             command = command_for(options_of(comparison, before))
-            yield f"many keys were deleted after revision {revision}; to get that state instead, run `{command}`"
+            yield f"many keys were deleted; to get the last state before that instead, run `{command}`"
 
 
 def _why_foreign(member: LocalMember, reading: Reading) -> str:
@@ -526,8 +532,8 @@ def _preview(
         return row, Routine(f"rolling forward would add nothing: the log of {own.directory} has no later write")
     command = command_for(replace(backup.options, rolls_forward=True))
     return row, (
-        f"rolling forward would add {counted(added, 'revision')} from the log of {own.directory}, up to revision "
-        f"{rolled.revision}; to keep these writes, run `{command}` instead"
+        f"rolling forward would add {counted(added, 'revision')} from the log of {own.directory}; "
+        f"to keep these writes, run `{command}` instead"
     )
 
 

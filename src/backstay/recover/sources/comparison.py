@@ -244,10 +244,10 @@ class SourceComparison:
     def _why_foreign(self, candidate: Candidate) -> str:
         """Addresses only count against a source whose origin is not recorded, and which shares nothing with the cluster's data."""
         reading = self.reader.known(candidate)
-        if self._has_origin(candidate) or not isinstance(reading, Reading) or candidate in self.left_out:
+        if self.has_origin(candidate) or not isinstance(reading, Reading) or candidate in self.left_out:
             return ""
         reason = str(caught(partial(self.member.why_foreign, reading.store)))
-        ours = (state for other, state in self.states.items() if self._has_origin(other) and other not in self.left_out)
+        ours = (state for other, state in self.states.items() if self.has_origin(other) and other not in self.left_out)
         if reason and any(
             reading.state.relation_to(state) not in (Relation.UNRELATED, Relation.UNKNOWN) for state in ours
         ):
@@ -255,9 +255,10 @@ class SourceComparison:
             return ""
         return reason
 
-    def _has_origin(self, candidate: Candidate) -> bool:
+    def has_origin(self, candidate: Candidate) -> bool:
+        """Whether `candidate` is known to be of this host's etcd."""
         whole = candidate.backup
-        return self.is_own(candidate) or candidate.remembered is not None or bool(whole and self._has_origin(whole))
+        return self.is_own(candidate) or candidate.remembered is not None or bool(whole and self.has_origin(whole))
 
     def _backups_in(self, state: KnownState) -> tuple[list[KnownState], list[KnownState]]:
         """The backups in the history of `state`, and the held ones among them."""

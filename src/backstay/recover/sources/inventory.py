@@ -8,6 +8,7 @@ from __future__ import annotations
 from array import array
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from backstay.history.breaks import has_data_of
 from backstay.history.fingerprint import Fingerprint, key_hash
@@ -21,9 +22,11 @@ from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.reader import caught
 from backstay.recover.sources.rows import options_of, row_of
 from backstay.recover.sources.unread_storage import UnreadStorage
+from backstay.runtime.clock import SystemClock
 from backstay.sources import Selection
 from backstay.sources.stored import StoredSource
 from backstay.text.plural import counted
+from backstay.text.times import moment_text
 from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
 
 
@@ -115,7 +118,7 @@ def with_values(source: Source, comparison: SourceComparison, candidate: Candida
 
 def describe(source: Source, among: Iterable[Source]) -> str:
     """One line for a person who has to choose `among` several sources. A number that is unknown is left out."""
-    parts = [source.time.replace("+00:00", "Z") or "time unknown"]
+    parts = [] if source.title and not source.is_own else [_time_of(source)]
     if source.state is not None:
         state = source.fingerprint
         others = [other for other in among if other is not source and other.state is not None]
@@ -125,13 +128,21 @@ def describe(source: Source, among: Iterable[Source]) -> str:
             keys += f"; {only} only here, or with another value" if only else "; the other choices have them all"
         elif (count := unique_keys(state, (other.fingerprint for other in others))) is not None:
             keys += f"; {count or 'none'} only here"
-        parts += [f"revision {state.revision}", keys.removeprefix("; ")]
-    return f"{name_with_host(source)}: {', '.join(filter(None, [*parts, source.problem]))}"
+        parts.append(keys.removeprefix("; "))
+    facts = ", ".join(filter(None, [*parts, source.problem]))
+    return f"{name_with_host(source)}: {facts}" if facts else name_with_host(source)
+
+
+def _time_of(source: Source) -> str:
+    if not source.time:
+        return "time unknown"
+    return f"{moment_text(datetime.fromisoformat(source.time), SystemClock().now(), seconds=True)} UTC"
 
 
 def name_with_host(source: Source) -> str:
     """For people."""
-    return f"{source.name} on {source.host}" if source.host else source.name
+    name = source.title or source.name
+    return f"{name} on {source.host}" if source.host else name
 
 
 def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> Source:
@@ -139,6 +150,7 @@ def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> So
     source = Source(
         host=host,
         name=row.name,
+        title=row.title if row.title != row.name else "",
         options=options_of(comparison, candidate),
         state=comparison.states.get(candidate),
         time=row.time,

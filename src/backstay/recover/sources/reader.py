@@ -414,7 +414,9 @@ class Reader(Closing):
         rolled = caught(partial(self._roll, base, directory, log))
         if isinstance(rolled, Reading):
             return rolled
-        failed.append(f"the log of {directory.name} does not continue {base.name}: {rolled.why or rolled.what}")
+        failed.append(
+            f"the log of {directory.name} does not continue {base.candidate.title}: {rolled.why or rolled.what}"
+        )
         return None
 
     def _roll(self, base: Reading, directory: Candidate, log: roll_forward.MemberLog) -> Reading:

@@ -37,6 +37,8 @@ class SourceRow:
     """The data directory whose log was added to a backup."""
     needs_seconds: bool = False
     """Whether the minute of `backup_time` would select a later backup."""
+    title: str = ""
+    """The `name` for a screen, with a time in the place of an id."""
 
 
 def with_loss(record: RecoveryRecord, chosen: SourceRow) -> RecoveryRecord:
@@ -55,6 +57,7 @@ def row_of(comparison: SourceComparison, candidate: Candidate, chosen: Reading |
     is_backup = base.kind is Kind.BACKUP and base.backup is None and base.time is not None
     return SourceRow(
         name=source.name,
+        title=_title(candidate, reading),
         kind="backup and log" if reading and reading.base else candidate.kind.value,
         options=source.options.typed,
         time=iso_time(source.time),
@@ -66,6 +69,14 @@ def row_of(comparison: SourceComparison, candidate: Candidate, chosen: Reading |
         added_log=candidate.name if base is not candidate else "",
         needs_seconds=is_backup and any(_hides(other, base) for other in comparison.reader.candidates),
     )
+
+
+def _title(candidate: Candidate, reading: Reading | None) -> str:
+    if reading is None or reading.name == candidate.name:
+        return candidate.title
+    if reading.base is not None:
+        return f"{reading.base.candidate.title} + the log of {candidate.name}"
+    return reading.name
 
 
 def _hides(other: Candidate, backup: Candidate) -> bool:

@@ -52,15 +52,15 @@ def keys_to_roll_back(hosts: Hosts, request: Request, names: Sequence[str]) -> d
 
 def notices_of_hosts(plans: Mapping[str, KeyPlan]) -> tuple[str, ...]:
     """The notices of all hosts."""
-    return tuple(_once({name: plan.notices for name, plan in plans.items()}))
+    return tuple(once_for_hosts({name: plan.notices for name, plan in plans.items()}))
 
 
 def unreadable_on_hosts(plans: Mapping[str, KeyPlan]) -> tuple[str, ...]:
     """What the API servers will not read."""
-    return tuple(_once({name: plan.unreadable for name, plan in plans.items()}))
+    return tuple(once_for_hosts({name: plan.unreadable for name, plan in plans.items()}))
 
 
-def _once(lines_of_hosts: Mapping[str, Sequence[str]]) -> list[str]:
+def once_for_hosts(lines_of_hosts: Mapping[str, Sequence[str]]) -> list[str]:
     """Each line once, after the names of its hosts."""
     hosts: dict[str, list[str]] = {}
     for name, lines in lines_of_hosts.items():

@@ -1,6 +1,7 @@
 """Carries out the plan for all hosts, resumes it, and rolls it back. The driver itself keeps nothing.
 
-    recover:    store the plan -> stop all -> bootstrap one -> join the others in turn -> start API servers -> back up -> decide
+    recover:    store the plan -> stop all -> bootstrap one -> join the others in turn -> start API servers
+    then, as on one host: record -> back up -> decide
     roll back:  record the decision on all hosts -> stop every new member -> put the old data back
 
 Each arrow waits for all hosts. So the old and the new cluster never run at the same time, wherever the driver is interrupted.
@@ -12,6 +13,7 @@ import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import TypeVar
 
 from backstay import errors
@@ -20,7 +22,7 @@ from backstay.errors.suggest import OWN, Command, advice, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host.encryption_keys import KeyPlan, unreadable_problem
-from backstay.recover.host.plan import ID_FORMAT
+from backstay.recover.host.plan import ID_FORMAT, PkiAction
 from backstay.recover.host.reachability import refuse_unreachable
 from backstay.recover.rollback import RollbackLoss, refuse_emptying
 from backstay.recover.states import Event, State
@@ -40,13 +42,16 @@ from backstay.remote.recovery.journal import (
     state_of_all,
     store_plan,
 )
-from backstay.remote.recovery.new_backups import start_new_backups
+from backstay.remote.recovery.new_backups import back_up_hosts, start_new_backups
 from backstay.remote.recovery.observer import observe_members
+from backstay.remote.recovery.pki import install_pki, store_pki
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
 from backstay.remote.recovery.preview import read_files
 from backstay.remote.recovery.request import Request
 from backstay.remote.recovery.tunnels import link_hosts
 from backstay.remote.tunnel import needs_tunnel
+from backstay.repository.record.entries import ROLLED_BACK, Entry
+from backstay.resolve.recovery.ending import Outcome, Report, carry_out, outcome_of, pki_reminders, snapshot_reminder
 from backstay.runtime.clock import SystemClock
 from backstay.verdict.description import describe
 from backstay.verdict.guard import stop_order
@@ -56,6 +61,7 @@ from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Conflict, Healthy, Members
 
 T = TypeVar("T")
+_HAD_ENDED = "this recovery had ended before; nothing was changed now"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,6 +101,8 @@ class Driver:
         self._last_id = ""
         self._progress: dict[str, HostProgress] = {}
         self._parts: dict[str, PlannedHost] = {}
+        self._plan: ClusterPlan | None = None
+        self._had_ended = False
 
     def take_over(self) -> None:
         """Lock all hosts, and read how far the last plan has come. Every command begins with this.
@@ -171,39 +179,84 @@ class Driver:
         changed = [name for name, planned in keys.items() if planned.text]
         self._hosts.run(lambda host: host.call(store_rollback_keys, keys[host.name]), changed)
 
-    def send_keys(self, plan: ClusterPlan, keys: Mapping[str, KeyPlan]) -> None:
-        """Give the hosts the EncryptionConfigurations that `recover` will install for the new `plan`."""
+    def has_restored_pki(self) -> bool:
+        """Whether the `plan_to_roll_back` also takes the saved keys away."""
+        return any(self._hosts.run(lambda host: host.call(steps.has_restored_pki), self._progress).values())
+
+    def send_keys(self, plan: ClusterPlan, keys: Mapping[str, KeyPlan], saved_pki: Mapping[str, bytes]) -> None:
+        """Give the hosts the EncryptionConfigurations and the saved CAs that the new `plan` needs."""
         self._hosts.run(lambda host: host.call(store_keys, plan.id, keys[host.name]), keys)
+        if saved_pki:
+            installed = [part.host for part in plan.hosts if not part.is_new]
+            self._hosts.run(lambda host: host.call(store_pki, plan.id, saved_pki), installed)
 
     def recover(self, plan: ClusterPlan) -> ClusterReport:
-        """Do the steps of `plan` that are not done. Each error says how to resume."""
-        is_finished = plan.id == self._last_id and all(one.state is State.FINISHED for one in self._progress.values())
-        if plan.id != self._last_id:
+        """Do the steps of `plan` that are not done, and end it. Each error says how to resume."""
+        is_last = plan.id == self._last_id
+        self._had_ended = is_last and all(one.state is State.FINISHED for one in self._progress.values())
+        if not is_last:
             self._progress = {}
         self._assign_parts(plan)
-        first = self._first_host(plan)
+        return carry_out(partial(self._run_steps, plan, self._first_host(plan)), self, SystemClock())
+
+    def roll_back(self) -> ClusterRollback:
+        """Undo the `plan_to_roll_back`. A host without its journal was not touched."""
+        return carry_out(self._undo_steps, self, SystemClock())
+
+    # The `Ending`
+
+    def outcome_of(self, report: ClusterReport | ClusterRollback) -> Outcome | None:
+        """That of the first host, or else of the last that has joined."""
+        if isinstance(report, ClusterRollback):
+            return Outcome(ROLLED_BACK)
+        if self._had_ended:
+            return None
+        return outcome_of(report.recovered or next(reversed(report.joined), None))
+
+    def record(self, entry: Entry) -> None:
+        """Each host may have repositories of its own. One that is still busy with an interrupted step cannot be asked.
+
+        All get the same entry, with the name of one host. So a repository that they share shows one event.
+        """
+        names = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._hosts[name].is_busy]
+        named = replace(entry, host=next((self._parts[name].member for name in names), ""))
+        self._hosts.attempt(lambda host: host.call(steps.record, self._request.public, named), names)
+
+    def finish(self, report: Report) -> Report:
+        """Make backups, close the journals, and ask the verdict."""
+        if not isinstance(report, ClusterReport):
+            return report
+        plan = self._plan
+        assert plan is not None
+        with self._interruptible():
+            backups, notes = ([], [_HAD_ENDED]) if self._had_ended else self._close(plan)
+            problem = self._next_problem(plan) or unreadable_problem(plan.unreadable)
+        return replace(report, backups=tuple(backups), notes=tuple(notes), problem=problem)
+
+    def _run_steps(self, plan: ClusterPlan, first: str) -> ClusterReport:
         with self._interruptible():
             self._hosts.run(lambda host: host.call(store_plan, plan, self._parts[host.name]), self._parts)
             founded = self._bootstrap(plan, first) if plan.source is not None else None
-            if plan.removed and not is_finished:
+            if plan.removed and not self._had_ended:
                 self._hosts[first].call(steps.remove_members, self._request.public)
             url, member = (founded.url, founded.founder) if founded else (plan.join_url, plan.join_id)
             joined = tuple(self._join(name, first, url, member) for name in self._doing(Action.JOIN))
-            backups, notes = ((), ()) if is_finished else self._finish()
-            problem = self._next_problem(plan) or unreadable_problem(plan.unreadable)
+            if not self._had_ended:
+                self._announce("finishing")
+                self._run_step(self._require_serving)
+                self._end_outage()
         return ClusterReport(
             id=plan.id,
             hosts=tuple(self._parts.values()),
             recovered=founded.report if founded else None,
             joined=joined,
             removed=tuple(member.name for member in plan.removed if member.name in plan.gone),
-            backups=backups,
-            notes=("this recovery had ended before; nothing was changed now",) if is_finished else notes,
-            problem=problem,
+            backups=(),
+            notes=(),
+            problem="",
         )
 
-    def roll_back(self) -> ClusterRollback:
-        """Undo the `plan_to_roll_back`. A host without its journal was not touched."""
+    def _undo_steps(self) -> ClusterRollback:
         request, names = self._request.public, list(self._progress)
         self._progress = {name: replace(one, state=State.ROLLING_BACK) for name, one in self._progress.items()}
         with self._interruptible():
@@ -268,6 +321,8 @@ class Driver:
             self._announce("stopping all hosts")
             votes = self._stop_members()
             self._hosts.run(lambda host: host.call(install_keys), self._parts)
+            if plan.pki is PkiAction.RESTORE:
+                self._hosts.run(lambda host: host.call(install_pki), self._parts)
         self._announce(f"{founder} creates the new cluster")
         seen = tuple(vote for name, vote in votes.items() if name != founder)
         request = self._request if plan.source.needs_secrets else self._request.public
@@ -315,11 +370,8 @@ class Driver:
         # The tunnels end with this command, so only a command for all hosts can let the next host join.
         return replace(report, url=url, next_command=self._command(Command(" --resume"))) if linked else report
 
-    def _finish(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
-        """Start the API servers, make backups, and close the journals. Returns the backups, and a note for each failed one."""
-        self._announce("finishing")
-        self._run_step(self._require_serving)
-        self._end_outage()
+    def _close(self, plan: ClusterPlan) -> tuple[list[str], list[str]]:
+        """Make backups, and close the journals. Returns the backups, and what is left to do."""
         backups, notes = self._back_up()
         self._hosts.run(lambda host: host.call(record_event, Event.FINISH), self._parts)
         if new := [name for name, part in self._parts.items() if part.is_new]:
@@ -327,7 +379,12 @@ class Driver:
             notes.append(
                 start_new_backups(self._hosts, new, secrets.identities, secrets.variables, SystemClock().now())
             )
-        return tuple(backups), tuple(notes)
+        if plan.source is not None and not backups and not notes:
+            notes.append(self._snapshot_reminder())
+        return backups, [*pki_reminders(plan.pki, self._hosts.option), *notes]
+
+    def _snapshot_reminder(self) -> str:
+        return advice("on {}, {}", self._doing(Action.BOOTSTRAP)[0], snapshot_reminder())
 
     def _require_serving(self) -> None:
         members = [name for name, part in self._parts.items() if part.member]
@@ -352,16 +409,8 @@ class Driver:
         """Undo what belongs to no single host."""
 
     def _back_up(self) -> tuple[list[str], list[str]]:
-        backups, notes = list[str](), list[str]()
-        for name in self._doing(Action.BOOTSTRAP, Action.JOIN):
-            if not self._parts[name].is_new:
-                backup = self._hosts[name].call(steps.back_up, self._request.public)
-                backups += backup.saved
-                notes += [
-                    advice("{}: a new backup has failed, so run `sudo backstay run --now` there: {}", name, why)
-                    for why in backup.problems
-                ]
-        return backups, notes
+        installed = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
+        return back_up_hosts(self._hosts, installed, self._request)
 
     @property
     def _state(self) -> State:
@@ -378,6 +427,7 @@ class Driver:
 
     def _assign_parts(self, plan: ClusterPlan) -> None:
         """Find each host of the plan. Another machine may know it by another name, so its own journal decides."""
+        self._plan = plan
         self._request = replace(
             self._request, data_dir=plan.data_dir, skip_hash_check=plan.skip_hash_check, keeps_leases=plan.keeps_leases
         )

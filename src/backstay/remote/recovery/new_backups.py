@@ -1,4 +1,4 @@
-"""Starts the backups on new machines after a recovery, with the set-up that the cluster had before."""
+"""The backups after a recovery of several hosts. New machines get the set-up that the cluster had before."""
 
 from __future__ import annotations
 
@@ -10,7 +10,23 @@ from backstay import errors
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.remote.deployment import deploy_host, plan_hosts, read_setup
 from backstay.remote.hosts import Hosts
+from backstay.remote.recovery import steps
+from backstay.remote.recovery.request import Request
 from backstay.resolve.recovery.backup_setup import root_keys_in
+
+
+def back_up_hosts(hosts: Hosts, names: Sequence[str], request: Request) -> tuple[list[str], list[str]]:
+    """Returns the new backups of these hosts, and a note for each that has failed."""
+    backups = list[str]()
+    notes = list[str]()
+    for name in names:
+        backup = hosts[name].call(steps.back_up, request.public)
+        backups += backup.saved
+        notes += [
+            advice("{}: a new backup has failed, so run `sudo backstay run --now` there: {}", name, why)
+            for why in backup.problems
+        ]
+    return backups, notes
 
 
 def start_new_backups(

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
+from backstay.recover.host.plan import PkiAction
 from backstay.recover.sources.choice import OtherHostSources
 from backstay.recover.sources.rows import SourceRow
 from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
@@ -98,6 +99,8 @@ class ClusterPlan:
     """Whether the founder served, so that its own data means what it served. Once it is stopped, nothing else shows that."""
     unreadable: tuple[str, ...] = ()
     """The values that an API server will not decrypt, for people."""
+    pki: PkiAction = PkiAction.NONE
+    is_reinstalled: bool = False
 
     def doing(self, *actions: Action) -> list[PlannedHost]:
         """The hosts with one of these actions."""

@@ -22,16 +22,18 @@ from backstay.host.member.interface import Obstacle
 from backstay.recover import RecoverPlan
 from backstay.recover.data_stamp import data_has_changed
 from backstay.recover.host.encryption_keys import KeyPlan
+from backstay.recover.host.plan import PkiAction
 from backstay.recover.host.reachability import find_obstacles, refuse_unreachable
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.choice import Ask, source_unclear
 from backstay.recover.sources.inventory import describe
 from backstay.recover.sources.reader import LOCKED
 from backstay.remote.hosts import Hosts
-from backstay.remote.recovery.cluster_keys import keys_of_hosts, notices_of_hosts, unreadable_on_hosts
+from backstay.remote.recovery.cluster_keys import keys_of_hosts, notices_of_hosts, once_for_hosts, unreadable_on_hosts
 from backstay.remote.recovery.connections import blocked_connections
 from backstay.remote.recovery.inspection import Role, ask_members, has_changed, has_gone_back, is_serving
 from backstay.remote.recovery.observer import Observation, is_entry_of, observe_members, with_sources
+from backstay.remote.recovery.pki import hosts_that_cannot_follow
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
 from backstay.remote.recovery.preview import HostPreview, Preview, preview_bootstrap, preview_host, read_files
 from backstay.remote.recovery.refusals import Refusals
@@ -63,6 +65,8 @@ class Planner:
         self._api_servers: dict[str, HostKeys] = {}
         self.keys: dict[str, KeyPlan] = {}
         """After `plan`: the new EncryptionConfiguration of each host that needs one. It is secret, so the plan does not have it."""
+        self.saved_pki: Mapping[str, bytes] = {}
+        """After `plan`: the saved CAs and certificates, if the hosts have others."""
 
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:
         """The plan that gives all hosts the `wanted` data, or the best data. If that is unclear, `ask` lets a person choose.
@@ -238,7 +242,7 @@ class Planner:
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
         """The plan to create a new cluster from the `wanted` source, on the first of `places` that has it."""
-        founder, (preview, exact, has_own_log, keys) = self._find_founder_with_keys(places, wanted)
+        founder, (preview, exact, has_own_log, keys, saved_pki) = self._find_founder_with_keys(places, wanted)
         self.keys = {name: planned for name, planned in keys.items() if planned.text}
         chosen = _source_of(preview, self._seen.state, founder, has_own_log=has_own_log)
         state = replace(self._seen.state, sources=(*self._seen.state.sources, chosen))
@@ -265,14 +269,29 @@ class Planner:
             keeps_served_data=state.member_on(founder).serves_with_others,
             **notice_fields((*notices_of_hosts(keys), *self._notices(preview, founder))),
             unreadable=(*preview.unreadable, *unreadable_on_hosts(keys)),
-            situation=_situation(members, is_named=is_named),
+            situation=_situation(members, is_named=is_named, is_reinstalled=preview.is_reinstalled),
+            pki=preview.pki,
+            is_reinstalled=preview.is_reinstalled,
         )
-        plan = self._guarded(plan, state, members, ())
+        plan = self._guarded(self._with_pki(plan, saved_pki), state, members, ())
         if verdict.newer is not None:
             notice = f"the log of {verdict.newer.name} has later writes; without --from, backstay looks for a way to keep them"
             names = tuple(dict.fromkeys((*plan.replaces_serving, verdict.newer.name)))
             plan = replace(plan, replaces_serving=names, notices=(notice, *plan.notices))
         return self._preview_others(plan, founder, source.options)
+
+    def _with_pki(self, plan: ClusterPlan, saved: Mapping[str, bytes]) -> ClusterPlan:
+        """`plan` without its change of the keys, unless every host can follow."""
+        installed = [part.host for part in plan.hosts if not part.is_new]
+        if saved and (names := hosts_that_cannot_follow(self._hosts, installed, saved)):
+            notice = (
+                f"the saved keys stay away, because the backup lacks the key of a CA that {', '.join(names)} would need"
+            )
+            return replace(
+                plan, pki=PkiAction.NONE, notices=(f"{notice}: nodes and users are locked out", *plan.notices)
+            )
+        self.saved_pki = saved
+        return plan
 
     def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
         """`plan` after both guards: with the members that need a typed name. Raises `START_PREVENTED` for the second guard."""
@@ -404,7 +423,7 @@ class Planner:
             return host.call(preview_host, self._request.public, new_files, url, plan.join_id, serving)
 
         previews = self._hosts.run(preview, others).items()
-        warnings = (f"{name}: {line}" for name, found in previews for line in found.warnings)
+        warnings = once_for_hosts({name: found.warnings for name, found in previews})
         unreadable = (f"{name}: {line}" for name, found in previews for line in found.unreadable)
         return replace(plan, notices=(*plan.notices, *warnings), unreadable=(*plan.unreadable, *unreadable))
 
@@ -412,7 +431,9 @@ class Planner:
         return self._request if name in self._with_secrets else self._request.public
 
 
-def _situation(members: Members, *, is_named: bool) -> str:
+def _situation(members: Members, *, is_named: bool, is_reinstalled: bool) -> str:
+    if is_reinstalled:
+        return "the control plane was installed again, and its etcd has a new cluster"
     if not (serving := description.names_of(tuple(member for member in members if member.serves))):
         return "no member of the cluster serves"
     if is_named:

@@ -41,6 +41,7 @@ class Preview(NamedTuple):
     source: SourceOptions
     has_own_log: bool
     keys: Mapping[str, KeyPlan]
+    saved_pki: Mapping[str, bytes]
 
 
 class HostPreview(NamedTuple):
@@ -82,7 +83,11 @@ def preview_bootstrap(
         plan = planned.plan
         keys = {host: planned.options.keys[host] for host in api_servers}
         return Preview(
-            plan=plan, source=planned.facts.choice.options, has_own_log=plan.local.reads_log_of(plan.own), keys=keys
+            plan=plan,
+            source=planned.facts.choice.options,
+            has_own_log=plan.local.reads_log_of(plan.own),
+            keys=keys,
+            saved_pki=planned.options.lockout.saved if plan.pki.stores_keys else {},
         )
 
 
@@ -137,6 +142,7 @@ def bootstrap_options(
         seen=seen,
         is_stopped_first=is_preview,
         keeps_leases=request.keeps_leases,
+        pki=request.pki,
     )
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.recover import RecoveryTools
+from backstay.recover.host.lockout import PkiWish
 from backstay.recover.sources.choice import NO_OTHER_HOSTS, OtherHostSources
 from backstay.remote.login import Login
 from backstay.remote.recovery.plan import BEST_SOURCE
@@ -35,6 +36,7 @@ class Request:
     skip_hash_check: bool = False
     skip_preflight: bool = False
     keeps_leases: bool = False
+    pki: PkiWish = PkiWish.NONE
     is_dry_run: bool = False
     identities: tuple[str, ...] = field(default=(), repr=False)
     variables: Mapping[str, str] = field(default_factory=dict, repr=False)

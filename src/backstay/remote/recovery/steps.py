@@ -22,6 +22,8 @@ from backstay.recover import (
 )
 from backstay.recover.bootstrap.old_cluster import stored
 from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.host.lockout import PkiWish
+from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.peers import accepts
 from backstay.recover.remove_member import remove
@@ -37,7 +39,7 @@ from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.recovery.tunnels import tunnels_to
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
-from backstay.repository.record.entries import JOINED, OK, Entry, Kind
+from backstay.repository.record.entries import Entry
 from backstay.resolve.recovery.backup import RecoveryBackup, back_up_recovered, record_recovery
 from backstay.text.typed_json import from_json
 from backstay.verdict.membership import name_of
@@ -84,13 +86,14 @@ def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) ->
     assert source is not None
     if not journal.recoveries(session):
         here, asked = this_host(session, request), bootstrap_options(request, source.options, seen, is_preview=False)
-        asked = replace(asked, confirmed_age=timedelta(seconds=source.age))
+        asked = replace(asked, confirmed_age=timedelta(seconds=source.age), pki=PkiWish.KEEP)  # the driver has the keys
         wanted = source_request(here, source.options, source.elsewhere)
         wanted = replace(wanted, keeps_served_data=journal.plan.keeps_served_data)
         with here.plan_bootstrap(wanted, asked) as (plan, facts, _):
             refuse_missing_members(facts, journal.plan.accounted_for)
             _refuse_other_result(source, plan)
-            here.recovery.begin(plan, facts.source, facts.choice.local.fetched)
+            confirmed = replace(plan, pki=journal.plan.pki, is_reinstalled=journal.plan.is_reinstalled)
+            here.recovery.begin(confirmed, facts.source, facts.choice.local.fetched)
     own = journal.recoveries(session)[-1]
     if not isinstance(own.plan, RecoverPlan):
         raise _overtaken(own)
@@ -147,24 +150,12 @@ def _join(
 
 def back_up(session: Session, request: Request) -> RecoveryBackup:
     """Each host needs a backup of its own, because it can read no other one without a key."""
-    sources = this_host(session, request).sources
-    if (entry := _entry_of_recovery(session)) is not None:
-        record_recovery(sources, session.host, entry, request.data_dir)
-    return back_up_recovered(sources, session.host, session, request.data_dir)
+    return back_up_recovered(this_host(session, request).sources, session.host, session, request.data_dir)
 
 
-def _entry_of_recovery(session: Session) -> Entry | None:
-    """The entry for the record. Hosts that join a new cluster leave it to the founder."""
-    journal = current_journal(session)
-    reports = [own.report for own in journal.recoveries(session) if own.report is not None]
-    is_join = journal.own.action is Action.JOIN
-    if not reports or (is_join and journal.plan.source is not None):
-        return None
-    seconds = (
-        from_json(JoinReport, reports[-1]) if is_join else from_json(RecoverReport, reports[-1])
-    ).seconds_to_ready
-    began = session.clock.now() - timedelta(seconds=seconds)
-    return Entry(kind=Kind.RECOVERY, time=began, result=JOINED if is_join else OK, milliseconds=round(seconds * 1000))
+def record(session: Session, request: Request, entry: Entry) -> None:
+    """Add `entry` to the record in the repositories of this host."""
+    record_recovery(this_host(session, request).sources, session.host, entry, request.data_dir)
 
 
 def check_rollback(
@@ -213,11 +204,19 @@ def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
     journal = current_journal(session)
     plans = journal.host_journals(session)
     uninstall_keys(session)
+    SavedPki(session.host, journal.path.parent, session.disk).uninstall(session.clock)
     this_host(session, request).recovery.rollback_all(plans)
     _api_server_host(session).start()
     return tuple(
         str(exchange.rejected) for own in plans for exchange in own.plan.exchanges if exchange.rejected.exists()
     )
+
+
+def has_restored_pki(session: Session) -> bool:
+    """Whether a rollback also takes the saved keys away."""
+    journal = current_journal(session)
+    directories = (one.path.parent for one in (journal, *journal.recoveries(session)))
+    return any(SavedPki(session.host, directory, session.disk).has_begun for directory in directories)
 
 
 def _api_server_host(session: Session) -> ApiServerHost:

@@ -22,6 +22,7 @@ from backstay.remote.statefulset.interference import refuse_interference
 from backstay.remote.statefulset.pod_control import POLL_SECONDS
 from backstay.remote.statefulset.start_script import login_notices
 from backstay.remote.statefulset.volume import UPLOADS, append_to_upload
+from backstay.repository.record.entries import Entry
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import retry
 from backstay.snapshot.opened import source_error
@@ -74,6 +75,12 @@ class StatefulSetDriver(Driver):
         plan, losses = super().plan_to_roll_back(cluster_name)
         refuse_interference(self._volumes, plan, is_paused=True)
         return plan, losses
+
+    def record(self, entry: Entry) -> None:
+        """A Job has no repository. The next backup of the CronJob records the recovery, or its rollback."""
+
+    def _snapshot_reminder(self) -> str:
+        return "take a new snapshot now: the new log continues no older backup"
 
     def _check_hosts(self) -> None:
         for problem in self._hosts.unreachable.values():

@@ -7,5 +7,7 @@ login               the user and the password for the etcd of this host
 sources             everything from which `recover` could restore
 choice              the source of the plan, from the options
 host                the recovery of one host, for a person and for --hosts
-backup              the backup that ends a recovery
+jobs                what `recover` checks and does on one host; `later_pki` brings only the saved keys back
+ending              carries any recovery out, records it, and backs up; `backup` makes that backup
+repair              `doctor` and `doctor --fix` on one host, for a person and for --hosts
 """

@@ -43,7 +43,7 @@ from backstay.recover.host.encryption_keys import (
 )
 from backstay.recover.host.facts import HostFacts, files_of
 from backstay.recover.host.kubernetes_release import release_notices
-from backstay.recover.host.lockout import lockout_notices
+from backstay.recover.host.lockout import find_lockout
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import Candidate, Kind
@@ -132,7 +132,7 @@ class SourceChooser(Closing):
             api_servers[HERE] = own
         if any(keys.path for keys in api_servers.values()):  # only the records show which keys they need
             self._request = replace(self._request, defers=False)
-        reader, reading, choice = self._choose(
+        comparison, reading, choice = self._choose(
             found,
             member,
             facts.etcd,
@@ -150,10 +150,10 @@ class SourceChooser(Closing):
         keys = self._plan_keys(api_servers, reading, choice)
         choice = replace(choice, notices=(*release_notices(reading, files, found), *choice.notices))
         if staged is None and not choice.local.reads_log_of(member.files):
-            lockout = lockout_notices(reading, member, files)
-            choice = replace(choice, lockout=lockout, notices=(*lockout, *choice.notices))
+            options = replace(options, lockout=find_lockout(reading, comparison, host, files, self._clock.now()))
         if staged is not None and reading.candidate.is_incomplete:
             choice = replace(choice, notices=(_INCOMPLETE, *choice.notices))
+        reader = comparison.reader
         fetched = choice.local.fetched
         reader.release(kept=fetched)
         lacks_keys = HERE in keys and bool(keys[HERE].text)
@@ -261,7 +261,7 @@ class SourceChooser(Closing):
         beside: Path,
         options: RecoverOptions,
         refuse_running: Callable[[], None] = lambda: None,
-    ) -> tuple[Reader, Reading, SourceChoice]:
+    ) -> tuple[SourceComparison, Reading, SourceChoice]:
         """All sources are gathered; --from and --at only narrow the choice. `refuse_running` guards the member's own files."""
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named
@@ -275,7 +275,7 @@ class SourceChooser(Closing):
                 refuse_running()
             reading = self._read_named(comparison, named)
         return (
-            reader,
+            comparison,
             reading,
             choose(
                 comparison,

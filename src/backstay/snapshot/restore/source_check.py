@@ -71,6 +71,7 @@ class SourceFacts:
     """The names of the keys with which `backstay serve` has encrypted the values."""
     lease_groups: tuple[LeaseGroup, ...] = ()
     """Empty for the data of Kubernetes, whose leases are not locks."""
+    key_count: int = 0
     sha256: str = ""
     """The checksum against which the source is verified, in hex; empty if there is none."""
     last_version_gap: int = 0
@@ -202,6 +203,7 @@ def examine(
         missing_leases=tuple(sorted(inspection.attached_leases - contents.leases.keys())),
         findings=found,
         last_version_gap=inspection.records.last_version_gap,
+        key_count=inspection.records.key_count,
         state=store.state,
         sha256=(store.trailer or b"").hex() if inspection.trailer is Trailer.RIGHT else "",
     )

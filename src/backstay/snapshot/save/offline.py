@@ -28,6 +28,7 @@ class StoredReport:
     compact_revision: int
     sha256: str
     notes: tuple[str, ...] = ()
+    keys: int = 0
 
 
 def save_stored(
@@ -61,4 +62,5 @@ def save_stored(
         notes = (
             (describe_closed_gaps(store.compact_revision, facts.last_version_gap),) if facts.last_version_gap else ()
         )
-        return StoredReport(target, source, built.size + len(sha256), store.revision, compacted, sha256.hex(), notes)
+        size = built.size + len(sha256)
+        return StoredReport(target, source, size, store.revision, compacted, sha256.hex(), notes, facts.key_count)

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import sys
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +15,7 @@ import click
 from backstay import errors
 from backstay.cli import invocation
 from backstay.cli.commands.recover.distributions import carries_out, needs_all_controllers, prepare_file, prepare_join
-from backstay.cli.commands.recover.prompts import Conversation
+from backstay.cli.commands.recover.prompts import Conversation, has_person, wants_details
 from backstay.cli.commands.recover.reports import source_text
 from backstay.cli.commands.recover.request import (
     Look,
@@ -50,6 +49,7 @@ from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.manual_etcd import host_for, refuse_unknown_start
 from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.recovery.host import RecoveryHost
+from backstay.resolve.recovery.later_pki import only_pki_is_missing
 from backstay.resolve.sources import Sources
 from backstay.runtime.machine import SYSTEM_STATE
 
@@ -65,6 +65,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --plan
     sudo backstay recover
     # exactly this state
+    sudo backstay recover /backup/etcd.db
     sudo backstay recover --from /backup/etcd.db
     sudo backstay recover --from near --at 2026-11-27T18:00
     # three hosts, from any machine that reaches them with ssh
@@ -75,6 +76,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --at yesterday --cluster-name control-plane-1
     # a new host: certificates, manifests and data
     sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt
+    # after a new installation, unattended: the data, and the keys that the nodes know
+    sudo backstay recover --pki restore --cluster-name control-plane-1 --yes
     # after a power cut
     sudo backstay recover --resume
     sudo backstay recover --rollback
@@ -188,6 +191,12 @@ _PATH = click.Path(path_type=Path, readable=False)
     help="drop-stale (default): if later writes may be missing, and the data is not that of Kubernetes, drop short leases with "
     "their keys, so that no lock returns to an earlier owner; keep: keep all leases.",
 )
+@click.option(
+    "--pki",
+    type=click.Choice(["restore", "keep"]),
+    help="If the host has other CAs or keys for tokens than the backup: restore the saved ones, also after the recovery, or keep "
+    "those of the host. Default: after a new installation, the plan on a terminal restores them; a script keeps them.",
+)
 @switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
 @switch_option(
     "--skip-preflight",
@@ -195,6 +204,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "a setting, a certificate or a missing encryption key. With --statefulset: you have paused the operator, Argo CD or Flux.",
 )
 @source_options
+@click.argument("argument", metavar="[SOURCE]", required=False)
 def command(
     call: Call, *, host_names: str | None, statefulset: Target | None, plan_only: bool, sources: Sources, **options: Any
 ) -> int | None:
@@ -203,7 +213,7 @@ def command(
     Without options, the host joins the other members if they serve its data. Otherwise the command chooses the best of these
     sources: etcd's data directory, a backup plus the later writes from etcd's
     write-ahead log, a repository in backstay.toml, a snapshot file, or a salvage. If none of them contains all others, it asks.
-    The plan shows what would be lost. To choose the source yourself, use --from or --at.
+    The plan shows what would be lost. To choose the source yourself, name it as SOURCE or with --from, or use --at.
     On a new host, --from REPO also installs the certificates and manifests, if the backup has them; so does --join URL --from REPO.
 
     The command stops the API server, the controllers and etcd, and restores the data into a new directory beside the old data.
@@ -224,7 +234,7 @@ def command(
         from backstay.cli.commands.recover.hosts import recover_hosts
 
         return recover_hosts(call, statefulset or host_names or "", {**options, "sources": sources})
-    request = parse_request(sources=sources, **options)
+    request = parse_request(sources=sources, has_person=has_person(call), **options)
     host = host_for(sources.access, data_dir=request.data_dir, cluster=sources.cluster, saves=not call.dry_run)
     if isinstance(request.mode, NewData) and not (request.source.text or request.mode.distribution):
         refuse_unknown_start(host, sources.access)
@@ -248,7 +258,7 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
     if isinstance(host, ManualHost) and (request.data_dir or request.source.sources.cluster):
         selector = str(data_dir)
     conversation = Conversation(call, here, request.cluster_name)
-    is_repeated = isinstance(mode, NewData) and not (call.yes or call.dry_run) and sys.stdin.isatty()
+    is_repeated = isinstance(mode, NewData) and has_person(call) and not call.dry_run
     if (isinstance(mode, Resume) or is_repeated) and conversation.watch():
         return None
     with ExitStack() as ending:
@@ -259,6 +269,8 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
                 ending.enter_context(using_reserve())
         ending.enter_context(selecting(selector))
         match mode:
+            case NewData() if request.may_want_only_pki and (pki := only_pki_is_missing(here)) is not None:
+                return conversation.restore_pki(pki)
             case NewData():
                 return _replace_data(conversation, mode, replace(request.source, sources=here.sources), found)
             case Resume() if call.dry_run:
@@ -318,7 +330,7 @@ def _prepare(
         chosen = chooser.for_distribution(options)
         if (choice := chosen.choice) is not None:
             conversation.progress.finish()
-            show_text(lambda: f"{source_text(choice)}\n", err=True)
+            show_text(lambda: f"{source_text(choice, in_full=wants_details(conversation.call))}\n", err=True)
         companions = choice.companions() if choice is not None else ()
         call, host, progress = conversation.call, conversation.here.tools.host, conversation.progress
         return prepare_file(call, distribution, chosen, host, LocalDisk(), progress, companions=companions)

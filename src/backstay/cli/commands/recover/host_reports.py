@@ -7,8 +7,10 @@ from collections.abc import Iterator, Sequence
 from backstay.cli.commands.recover import reports
 from backstay.cli.commands.recover.rollback import key_rows, loss_rows
 from backstay.cli.output.tables import bullets, columns, pairs
-from backstay.recover.bootstrap.report import SAVE_NOW
+from backstay.recover import JoinReport, RecoverReport
+from backstay.recover.host.plan import PkiAction
 from backstay.recover.rollback import RollbackLoss
+from backstay.recover.sources.reader import ONLY_A_BACKUP
 from backstay.remote.recovery.driver import ClusterReport, ClusterRollback
 from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedSource
 
@@ -42,9 +44,14 @@ def _bootstrap_rows(plan: ClusterPlan, source: PlannedSource) -> list[tuple[str,
     if plan.scaled:
         restarts = f"all pods: {plan.scaled} is scaled to 0, and grows back as the members join"
     return [
-        ("Source", f"{reports.source_title(source.row)}, on {_hosts(plan, Action.BOOTSTRAP)}"),
-        ("Keys", reports.keys_text(source.row, source.missing_keys)),
-        ("Loses", "nothing" if source.is_complete else reports.loss_text(source.row, source.why_incomplete)),
+        reports.restores_row(source.row, source.missing_keys, host=_hosts(plan, Action.BOOTSTRAP)),
+        reports.loses_row(
+            source.row,
+            "" if source.is_complete else source.why_incomplete or ONLY_A_BACKUP,
+            adopts_log=bool(source.why_incomplete),
+            is_reinstalled=plan.is_reinstalled,
+        ),
+        *reports.pki_rows(plan.pki),
         ("Restarts", restarts),
         ("Old data", "whatever a member still has is kept beside its new data"),
     ]
@@ -65,6 +72,8 @@ def _join_rows(plan: ClusterPlan) -> list[tuple[str, object]]:
 def _steps(plan: ClusterPlan) -> Iterator[str]:
     if plan.source is not None:
         yield "stop all members, and the API servers on their hosts"
+        if plan.pki is PkiAction.RESTORE:
+            yield "on all hosts, put the saved CAs, certificates and kubeconfigs in place, and restart the kubelet"
         yield (
             f"on {_hosts(plan, Action.BOOTSTRAP)}, restore {plan.source.row.name} (revision {plan.source.revision}), "
             "verify the result, and start a new cluster on it"
@@ -87,12 +96,9 @@ def report_text(report: ClusterReport, *, in_full: bool) -> str:
         *(reports.report_details(recovered) if recovered else ()),
         *(part for join in last_join for part in reports.join_details(join)),
     ]
-    reminders = [line for line in recovered.reminders if line != SAVE_NOW or not report.backups] if recovered else []
-    notes = [
-        *(recovered.notes if recovered else ()),
-        *(note for join in report.joined for note in join.notes),
-        *report.notes,
-    ]
+    reminders = [*report.notes, *(recovered.reminders if recovered else ())]
+    of_hosts: list[RecoverReport | JoinReport] = [*([recovered] if recovered else []), *report.joined]
+    notes = [note for one in of_hosts for note in reports.shown_notes(one, in_full=in_full)]
     kept = [(recovered.cluster_name, recovered.kept)] if recovered else []
     kept += [(join.joined, join.kept) for join in report.joined]
     rows = [
@@ -100,13 +106,13 @@ def report_text(report: ClusterReport, *, in_full: bool) -> str:
         *([("Joined", ", ".join(join.joined for join in report.joined))] if report.joined else []),
         *([("Removed", ", ".join(report.removed))] if report.removed else []),
         *map(reports.members_row, last_join),
-        *reports.backup_rows(report.backups),
+        *reports.backup_rows(report.backups, in_full=in_full),
         *(("Old data", f"{path} on {member}") for member, paths in kept for path in paths),
     ]
     return "\n\n".join(
         [
             *(details if in_full else ()),
-            *(reports.lost_keys(recovered) if recovered else ()),
+            *(reports.lost_keys(recovered) if recovered and in_full else ()),
             *reports.notes([note for note in dict.fromkeys(notes) if note not in reminders]),
             pairs(rows) + (f"\n{reports.lost_text(recovered, in_full=in_full)}" if recovered else ""),
             *reports.reminders(reminders),
@@ -114,15 +120,15 @@ def report_text(report: ClusterReport, *, in_full: bool) -> str:
     )
 
 
-def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss]) -> str:
+def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss], *, has_restored_pki: bool) -> str:
     """What a rollback does."""
     hosts = ", ".join(host.host for host in plan.hosts if host.action is not Action.KEEP)
     return pairs(
         [
-            ("Undoes", f"the recovery {plan.id} on {hosts}"),
+            ("Undoes", f"{reports.recovery_title(plan.id)} on {hosts}"),
             ("Steps", "stop the recovered members, then start each host with its old data"),
             *loss_rows(losses),
-            *key_rows(plan.notices, plan.unreadable),
+            *key_rows(plan.notices, plan.unreadable, has_restored_pki=has_restored_pki),
         ]
     )
 
@@ -131,4 +137,4 @@ def rollback_text(report: ClusterRollback) -> str:
     """The report of a rollback."""
     kept = [("Kept", f"{path} on {host}") for host, paths in report.kept.items() for path in paths]
     state = ("State", "as before the recovery: a host whose data was damaged or missing does not serve")
-    return pairs([("Rolled back", f"{report.id} on {', '.join(report.kept)}"), *kept, state])
+    return pairs([("Rolled back", f"{reports.recovery_title(report.id)} on {', '.join(report.kept)}"), *kept, state])

@@ -9,14 +9,16 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-import click
-
 from backstay import errors
 from backstay.backups.deploy.environment import storage_variables
 from backstay.cli.commands.recover import host_reports as texts
 from backstay.cli.commands.recover.prompts import (
+    ask_for_name,
     ask_for_source,
+    confirm_and_restore_pki,
     confirm_unreadable,
+    has_person,
+    lockout_status,
     show_plan,
     show_report,
     wants_details,
@@ -32,10 +34,12 @@ from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.recover.host.encryption_keys import unreadable_problem
+from backstay.recover.host.lockout import PkiWish
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.cluster_keys import notices_of_hosts, unreadable_on_hosts
 from backstay.remote.recovery.driver import Driver
+from backstay.remote.recovery.pki import LaterPki
 from backstay.remote.recovery.plan import ClusterPlan
 from backstay.remote.recovery.planner import Planner
 from backstay.remote.recovery.request import Request
@@ -46,7 +50,7 @@ from backstay.sources.open import LIVE
 from backstay.telemetry import Progress
 from backstay.verdict.source_options import SourceOptions
 
-_SOURCE_OPTIONS = ("--from", "--at", "--roll-forward", "--cluster", "--lease", "--skip-hash-check")
+_SOURCE_OPTIONS = ("--from", "--at", "--roll-forward", "--cluster", "--lease", "--pki", "--skip-hash-check")
 _ACCESS_OPTIONS = ("--identity", "--passphrase", "--user", "--password", "--data-dir")
 _PLAN_OPTIONS = ("--plan", "--resume", "--rollback", "--gone", "--cluster-name", "--skip-preflight", "--apply")
 
@@ -55,7 +59,7 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
     """Recover the cluster on these hosts or pods, resume that, or roll it back. Returns the exit status."""
     way = "--hosts" if isinstance(where, str) else "--statefulset"
     refuse_other_options((*_SOURCE_OPTIONS, *_ACCESS_OPTIONS, *_PLAN_OPTIONS, *_STATEFULSET_OPTIONS), way)
-    options = parse_request(**given)
+    options = parse_request(**given, has_person=has_person(call))
     wanted = SourceOptions(options.source.text, options.source.sources.at, options.source.rolls_forward)
     if wanted.text.rpartition(":")[2] == LIVE:
         raise errors.USAGE.error(
@@ -66,6 +70,8 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
         doctor = suggest(OWN, "backstay doctor {}", hosts.option)
         if isinstance(options.mode, Rollback):
             return _roll_back(call, driver, progress, options, doctor)
+        if options.may_want_only_pki and (later := LaterPki(hosts, request)).plan is not None:
+            return confirm_and_restore_pki(call, progress, later.plan, later.run, doctor)
         if isinstance(options.mode, NewData):
             planner = Planner(hosts, request, options.answers.gone, driver.new_plan_id(call.now()), call.clock)
             plan = driver.checked(planner.plan(driver.provide(wanted), partial(ask_for_source, call, progress)))
@@ -81,12 +87,11 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
         with outliving_the_terminal():
             if planner is not None:
                 planner.refuse_changes(plan)
-                driver.send_keys(plan, planner.keys)
+                driver.send_keys(plan, planner.keys, planner.saved_pki)
             report = driver.recover(plan)
             progress.finish()
-    return show_report(
-        call, report, partial(texts.report_text, report, in_full=wants_details(call)), report.problem, doctor
-    )
+    text = partial(texts.report_text, report, in_full=wants_details(call))
+    return show_report(call, report, text, report.problem, doctor) or lockout_status(report.recovered)
 
 
 @contextmanager
@@ -110,7 +115,8 @@ def _roll_back(call: Call, driver: Driver, progress: Progress, options: RecoverR
     plan, losses = driver.plan_to_roll_back(options.cluster_name)
     keys = driver.keys_to_roll_back()
     plan = replace(plan, notices=notices_of_hosts(keys), routine_notices=(), unreadable=unreadable_on_hosts(keys))
-    if not show_plan(call, progress, plan, lambda: texts.rollback_plan_text(plan, losses)):
+    text = partial(texts.rollback_plan_text, plan, losses, has_restored_pki=driver.has_restored_pki())
+    if not show_plan(call, progress, plan, text):
         return ExitStatus.OK
     confirm_unreadable(call, plan.unreadable, skip=options.skip_preflight)
     confirm_rollback(call, losses, options.cluster_name)
@@ -127,9 +133,8 @@ def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
     if not guarded or cluster_name in names:
         call.confirm(question("Recover", in_full=wants_details(call)))
         return
-    prompt = f"This gives up data of {', '.join(guarded)}. To confirm, type the name of the member {guarded[0]}"
     is_asked = not cluster_name and sys.stdin.isatty()
-    if not is_asked or click.prompt(prompt, default="", show_default=False, err=True) not in names:
+    if not is_asked or ask_for_name(call, f"give up the data of {', '.join(guarded)}", guarded[0]) not in names:
         raise errors.CLUSTER_HEALTHY.error(
             f"nothing was changed, because the plan gives up data that is served or has later writes, on {', '.join(guarded)}",
             next_step=f"to replace it anyway, add {fragment('--cluster-name {}', guarded[0])}",
@@ -148,6 +153,7 @@ def _request_of(call: Call, options: RecoverRequest) -> Request:
         skip_hash_check=isinstance(options.mode, NewData) and options.mode.bootstrap.skip_hash_check,
         skip_preflight=options.skip_preflight,
         keeps_leases=isinstance(options.mode, NewData) and options.mode.bootstrap.keeps_leases,
+        pki=options.mode.bootstrap.pki if isinstance(options.mode, NewData) else PkiWish.NONE,
         is_dry_run=call.dry_run,
         identities=(*identities, *([IDENTITY_WORD] if access.asks_services else [])),
         variables=storage_variables(scheme, access.environment)

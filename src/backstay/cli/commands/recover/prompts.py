@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, replace
-from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,13 +20,14 @@ from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.result import show_text
 from backstay.cli.output.tables import pairs, printable
-from backstay.durable import LocalDisk, scratch_directory
+from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, Command, advice, suggest
+from backstay.errors.suggest import OWN, Command, suggest
 from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.recover import (
     JoinOptions,
     JoinReport,
+    LeavePlan,
     LeaveReport,
     RecoverOptions,
     RecoverReport,
@@ -36,41 +35,22 @@ from backstay.recover import (
     RollbackReport,
     StandByReport,
     leave,
-    look_again,
-    plan_leave,
-    plan_stand_by,
     refuse_healthy_member,
-    refuse_unasked,
     wants_name,
 )  # fmt: skip
-from backstay.recover.bootstrap import new_data
-from backstay.recover.bootstrap.facts import RecoverFacts
-from backstay.recover.bootstrap.plan import RecoverPlan
-from backstay.recover.bootstrap.report import SAVE_NOW
-from backstay.recover.host.eligibility import refuse_manual_member
-from backstay.recover.host.encryption_keys import KeyPlan, unreadable_error, unreadable_problem
-from backstay.recover.rollback import may_serve_alone
-from backstay.recover.sources.choice import SourceChoice
-from backstay.recover.sources.reader import caught
-from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder, stop_order_warning
+from backstay.recover.host.encryption_keys import unreadable_error, unreadable_problem
+from backstay.recover.host.plan import PkiAction
+from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
-from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Entry, Kind
-from backstay.resolve.recovery.backup import back_up_recovered, backup_commands, record_recovery
-from backstay.resolve.recovery.backup_setup import setup_reminders
 from backstay.resolve.recovery.choice import SourceRequest
+from backstay.resolve.recovery.ending import HostEnding, carry_out
 from backstay.resolve.recovery.host import RecoveryHost
-from backstay.resolve.recovery.own_backups import own_backups, remembered_members
+from backstay.resolve.recovery.jobs import BackupUnreadable, RollbackJob, bootstrap_job, plan_stop
+from backstay.resolve.recovery.later_pki import PkiPlan, PkiReport, plan_on_this_host, restore_on_this_host
 from backstay.telemetry import Progress
-from backstay.telemetry.background_task import BackgroundTask
 from backstay.text.typed_json import from_json
-from backstay.verdict.description import describe
-from backstay.verdict.verdicts import Healthy
-
-
-class _BackupUnreadable(Exception):
-    """The records of a planned backup could not be read. The host is unchanged."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,57 +81,34 @@ class Conversation:
         request = self.asking(request)
         try:
             return self._bootstrap(options, replace(request, defers=True), program)
-        except _BackupUnreadable as unreadable:
+        except BackupUnreadable as unreadable:
             self.progress.finish()
             self.call.reporting.warn(f"{unreadable}; nothing was changed, and backstay plans again")
             return self._bootstrap(options, request, program)
 
     def _bootstrap(self, asked: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
-        with self.here.plan_bootstrap(request, asked, program) as (plan, facts, options):
+        with self.here.plan_bootstrap(request, asked, program) as planned:
+            plan, facts, _ = planned
             if plan.others and facts.etcd.unit == K0S_UNIT:
                 raise needs_all_controllers(SEVERAL, [plan.cluster_name, *(host.name for host in plan.others)])
             text = partial(texts.plan_text, plan, in_full=wants_details(self.call))
             if not show_plan(self.call, self.progress, plan, text, has_heading=True):
                 return ExitStatus.OK
-            self.recovery.require_stopped_by_hand(plan)
-            with self._building(plan, facts.choice) as build:
-                typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
-                refuse_unasked(facts, typed, options.gone)
-                confirm_unreadable(self.call, plan.unreadable, skip=self.here.tools.skip_preflight)
-                others = sum(not row.problem for row in plan.sources[1:])
-                self.call.confirm(texts.question("Recover", others, in_full=wants_details(self.call)))
-                return self.carry_out(partial(self._begin, plan, facts, options, typed, build))
+            with bootstrap_job(self.here, planned, will_ask=not self.call.yes) as job:
+                typed = self._confirm(
+                    "Recover",
+                    facts.cluster_name if wants_name(facts) else "",
+                    job.refuse_unasked,
+                    plan.unreadable,
+                    other_sources=sum(not row.problem for row in plan.sources[1:]),
+                )
+                return self.carry_out(partial(job.run, typed, has_asked=self._has_asked))
 
-    @contextmanager
-    def _building(self, plan: RecoverPlan, choice: SourceChoice) -> Iterator[BackgroundTask[Path] | None]:
-        """Write the new data while the person reads the plan. Whatever no recovery has taken is removed at the end."""
-        if not plan.is_built and (self.call.yes or not new_data.can_be_built(plan, choice)):
-            yield None
-            return
-        with ExitStack() as stack:
-            directory = choice.local.path
-            if not plan.is_built:
-                directory = stack.enter_context(scratch_directory(plan.data_target.parent, in_clear=True)) / "data"
-            build = partial(new_data.build, plan, choice, directory, disk=LocalDisk(), clock=self.call.clock)
-            yield stack.enter_context(BackgroundTask(build))
-
-    def _begin(
-        self,
-        plan: RecoverPlan,
-        facts: RecoverFacts,
-        options: RecoverOptions,
-        typed: str,
-        build: BackgroundTask[Path] | None,
-    ) -> RecoverReport:
-        choice = facts.choice
-        built = caught(partial(build.wait, self.progress)) if build is not None else None
-        if isinstance(built, errors.BackstayError):
-            if plan.is_built:
-                raise _BackupUnreadable(f"{choice.name} cannot be restored: {built}")
-            raise built
-        if plan.is_built or self._has_asked:
-            refuse_unasked(look_again(facts, self.call.clock), typed, options.gone)
-        return self.recovery.with_unpacking(options.unpacking).begin(plan, facts.source, choice.local.fetched, built)
+    def restore_pki(self, pki: SavedPki) -> int:
+        """Bring the keys back that the last recovery has left away."""
+        plan, job = plan_on_this_host(self.here, pki)
+        work = partial(restore_on_this_host, self.here, plan, job)
+        return confirm_and_restore_pki(self.call, self.progress, plan, work, suggest(OWN, "sudo backstay doctor"))
 
     def asking(self, request: SourceRequest) -> SourceRequest:
         """`request`, with the question for a person if several sources are left."""
@@ -163,44 +120,35 @@ class Conversation:
             text = partial(texts.join_plan_text, plan, in_full=wants_details(self.call))
             if not show_plan(self.call, self.progress, plan, text, has_heading=True):
                 return ExitStatus.OK
-            typed = self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy))
-            refuse_healthy_member(facts, typed)
-            confirm_unreadable(self.call, plan.unreadable, skip=self.here.tools.skip_preflight)
-            self.call.confirm(texts.question("Join", in_full=wants_details(self.call)))
+            name = facts.cluster_name if facts.why_healthy else ""
+            typed = self._confirm("Join", name, partial(refuse_healthy_member, facts), plan.unreadable)
             if self._has_asked:
                 refuse_healthy_member(self.here.join_facts(options, facts.new_files), typed)
             return self.carry_out(lambda: self.recovery.join(plan, facts.staged))
 
     def roll_back(self, before: str, answers: Answers) -> int:
         """Undo the last recovery, or the one with the id `before`."""
-        loss = self.recovery.rollback_loss(before, self.cluster_name)
-        finished = self.recovery.finished_recovery(before)
-        keys = KeyPlan() if finished is None else self.here.keys_to_roll_back(finished)
+        job = RollbackJob(self.here, before, self.cluster_name)
+        loss = job.loss
+        keys = job.keys
         rows = [
-            ("Undoes", f"the recovery {loss.id} of {loss.member}"),
+            ("Undoes", f"{texts.recovery_title(loss.id)} on {loss.member}"),
             *loss_rows([loss]),
-            *key_rows(keys.notices, keys.unreadable),
+            *key_rows(keys.notices, keys.unreadable, has_restored_pki=job.has_restored_pki),
         ]
         plan = {**asdict(loss), "notices": keys.notices, "unreadable": keys.unreadable}
         if not show_plan(self.call, self.progress, plan, lambda: pairs(rows)):
             return ExitStatus.OK
-        if finished is not None:
-            self.recovery.require_stopped_by_hand(finished.plan)
+        job.require_stopped_by_hand()
         confirm_unreadable(self.call, keys.unreadable, skip=self.here.tools.skip_preflight)
         typed = confirm_rollback(self.call, [loss], self.cluster_name)
-
-        def undo() -> RollbackReport:
-            awaited = finished.plan if finished and not keys.unreadable and may_serve_alone(finished.plan) else None
-            report = self.recovery.rollback(before, answers, typed, keys)
-            return replace(report, answers=awaited is not None and self.here.wait_for_old_state(awaited))
-
-        return self.carry_out(undo, problem=unreadable_problem(keys.unreadable))
+        return self.carry_out(partial(job.run, answers, typed), problem=unreadable_problem(keys.unreadable))
 
     def show_open_recovery(self) -> None:
         """The dry run of --resume."""
         if (stopped := self.recovery.stopped()) is None:
             raise errors.RECOVERY_ABSENT.error("this host has no recovery to resume")
-        show_plan(self.call, self.progress, {"id": stopped.id}, lambda: f"resume the recovery {stopped.id}")
+        show_plan(self.call, self.progress, {"id": stopped.id}, lambda: f"resume {texts.recovery_title(stopped.id)}")
 
     def watch(self) -> bool:
         """Show the progress of a recovery that is running, and its report. Returns whether there was one that has succeeded."""
@@ -212,120 +160,84 @@ class Conversation:
         return True
 
     def stand_by(self, leaving: str = "", founder: str = "", answers: Answers = NO_ANSWERS) -> None:
-        """Stop the control plane of this host, which then waits until `founder` has recovered the cluster.
-
-        `leaving` is a member to remove from the cluster first. If this member is on another host, nothing is stopped on this host.
-        """
-        began = later_than(answers.seen, self.recovery.moment())
-        facts, host = self.here.facts(), self.here.tools.host
-        refuse_manual_member(facts.etcd)
-        leave_plan = plan_leave(facts, leaving, self.call.clock, self.recovery.expected()) if leaving else None
-        if leave_plan is not None and not leave_plan.is_here:
-            if show_plan(self.call, self.progress, leave_plan, lambda: texts.leave_plan_text(leave_plan)):
+        """Stop the control plane of this host until `founder` has recovered the cluster, or remove the member `leaving`."""
+        plan, facts = plan_stop(self.here, leaving, founder, answers)
+        if isinstance(plan, LeavePlan):
+            if show_plan(self.call, self.progress, plan, lambda: texts.leave_plan_text(plan)):
                 self.call.confirm("Do this now?")
-                self.carry_out(lambda: leave(leave_plan, facts.etcd.credentials, self.call.clock))
-                self.recovery.give_up(leave_plan.name)
-            return
-        if founder:
-            refuse_unknown_founder(
-                founder, facts, remembered_members(own_backups(facts.etcd, self.here.sources.access, host))
-            )
-            self.recovery.refuse_founding()
-            if founder != facts.cluster_name and not self.here.tools.skip_preflight:
-                refuse_unable_to_join(founder, facts, host, self.call.clock)
-        bound = self.recovery.voter(facts.cluster_name).founder
-        plan = plan_stand_by(
-            facts, began, host.root, self.recovery.aside(), leave_plan, self.recovery.recovered(), founder or bound,
-            is_founding=self.recovery.is_founding(),
-        )  # fmt: skip
-        if not leaving:
-            self.recovery.require_restartable(plan)
-            if warning := stop_order_warning(facts, self.call.clock):
-                self.call.reporting.warn(warning)
-        if show_plan(self.call, self.progress, plan, lambda: texts.stand_by_plan_text(plan)):
+                self.carry_out(lambda: leave(plan, facts.etcd.credentials, self.call.clock))
+                self.recovery.give_up(plan.name)
+        elif show_plan(self.call, self.progress, plan, lambda: texts.stand_by_plan_text(plan)):
             self.call.confirm("Do this now?")
             self.carry_out(lambda: self.recovery.stand_by(plan, answers))
 
     def carry_out(self, work: Callable[[], Any], problem: str = "") -> int:
-        """Do the confirmed `work`, show its report, and return the exit status. New data is backed up first."""
-        began = self.call.now()
+        """Do the confirmed `work`, show its report, and return the exit status."""
         with outliving_the_terminal():
-            try:
-                report = work()
-            except errors.BackstayError as failure:
-                if failure.kind.exit_status not in (errors.ExitStatus.REFUSED, errors.ExitStatus.USAGE):
-                    self._record(began, failure.kind.code)
-                raise
-            self.progress.finish()
-            if isinstance(report, RecoverReport) and report.start_command:
-                report = self._with_later_backup(report)
-                self._record(began, OK, report.seconds_to_ready)
-            elif isinstance(report, RecoverReport | JoinReport):
-                report, verdict = self._back_up(report), self.here.next_verdict()
-                problem = "" if isinstance(verdict, Healthy) else describe(verdict)
-                report = replace(report, problem=problem)
-                self._record(began, JOINED if isinstance(report, JoinReport) else OK, report.seconds_to_ready)
-            elif isinstance(report, RollbackReport):
-                self._record(began, ROLLED_BACK)
+            report = carry_out(work, HostEnding(self.here), self.call.clock)
+        if isinstance(report, RecoverReport | JoinReport):
+            problem = report.problem
         text = partial(_text_of, report, in_full=wants_details(self.call))
-        return show_report(self.call, report, text, problem, suggest(OWN, "sudo backstay doctor"))
+        status = show_report(self.call, report, text, problem, suggest(OWN, "sudo backstay doctor"))
+        return status or lockout_status(report)
 
-    def _record(self, began: datetime, result: str, seconds: float | None = None) -> None:
-        milliseconds = None if seconds is None else round(seconds * 1000)
-        entry = Entry(kind=Kind.RECOVERY, time=began, result=result, milliseconds=milliseconds)
-        record_recovery(self.here.sources, self.here.tools.host, entry, self.recovery.data_directory())
-
-    def _with_later_backup(self, report: RecoverReport) -> RecoverReport:
-        """An etcd that a person starts does not run yet, so that person has to back it up too."""
-        commands = backup_commands(self.here.sources, self.here.tools.host)
-        later = [f"when etcd runs, back it up: `{command}`" for command in commands]
-        setup = setup_reminders(self.here.sources.access, self.here.tools.host, is_new=False)
-        reminders = (reminder for reminder in report.reminders if reminder != SAVE_NOW or not later)
-        return replace(report, reminders=(*reminders, *setup, *later))
-
-    def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
-        if report.next_hosts:
-            self.call.reporting.note(f"{report.next_hosts[0]} can join now: {report.next_command}")
-        backup = back_up_recovered(
-            self.here.sources, self.here.tools.host, self.call.reporting, self.recovery.data_directory()
-        )
-        failed = (
-            advice("a new backup has failed, so repeat it with `sudo backstay run --now`: {}", why)
-            for why in backup.problems
-        )
-        # A new host has no signing key yet, so it would be of no use to repeat the backup.
-        setup = setup_reminders(self.here.sources.access, self.here.tools.host, is_new=self.recovery.was_new_host())
-        notes = report.notes if setup else (*report.notes, *failed)
-        if isinstance(report, JoinReport):
-            return replace(
-                report, notes=(*notes, *(f"the cluster was backed up as {name}" for name in backup.saved), *setup)
-            )
-        reminders = tuple(reminder for reminder in report.reminders if reminder != SAVE_NOW or not backup.saved)
-        return replace(report, notes=notes, backups=backup.saved, reminders=(*reminders, *setup))
-
-    def _typed_name(self, name: str, *, is_wanted: bool) -> str:
-        """The name of the cluster from the options, or typed by the user."""
-        if self.cluster_name or not is_wanted or not sys.stdin.isatty():
-            return self.cluster_name
-        typed: str = click.prompt(
-            f"This replaces data of a running cluster.\nTo confirm, type the name of this host's etcd member ({name})",
-            default="",
-            show_default=False,
-            err=True,
-        )
+    def _confirm(
+        self, verb: str, name: str, guard: Callable[[str], None], unreadable: Sequence[str], *, other_sources: int = 0
+    ) -> str:
+        """Ask once: for the member's `name` if the `guard` wants one, else for a yes. Returns the name that the user has given."""
+        is_asked = bool(name) and not self.cluster_name and sys.stdin.isatty()
+        typed = ask_for_name(self.call, verb, name) if is_asked else self.cluster_name
+        guard(typed)
+        confirm_unreadable(self.call, unreadable, skip=self.here.tools.skip_preflight)
+        if not is_asked or typed != name:
+            self.call.confirm(texts.question(verb, other_sources, in_full=wants_details(self.call)))
         return typed
 
 
 def wants_details(call: Call) -> bool:
     """Whether plans and reports are shown in full."""
-    return call.reporting.verbose or call.dry_run
+    return call.reporting.verbose
+
+
+def has_person(call: Call) -> bool:
+    """Whether somebody reads the plan, and can refuse it."""
+    return not call.yes and sys.stdin.isatty()
+
+
+def ask_for_name(call: Call, verb: str, name: str) -> str:
+    """What the person types for the member `name`."""
+    question = texts.name_question(verb, name, in_full=wants_details(call))
+    typed: str = click.prompt(question, default="", show_default=False, err=True)
+    return typed
+
+
+def lockout_status(report: object) -> int:
+    """A cluster that locks its nodes out is no plain success."""
+    is_locked_out = isinstance(report, RecoverReport) and report.pki is PkiAction.KEEP
+    return ExitStatus.WARNINGS if is_locked_out else ExitStatus.OK
+
+
+def confirm_and_restore_pki(
+    call: Call, progress: Progress, plan: PkiPlan, work: Callable[[], PkiReport], doctor: Command
+) -> int:
+    """The dialogue that only brings the saved keys back. Returns the exit status."""
+    if not show_plan(call, progress, plan, partial(texts.pki_plan_text, plan)):
+        return ExitStatus.OK
+    call.confirm("Put the saved keys in place?")
+    with outliving_the_terminal():
+        report = work()
+        progress.finish()
+    return show_report(
+        call, report, partial(texts.pki_text, report, in_full=wants_details(call)), report.problem, doctor
+    )
 
 
 def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str], *, has_heading: bool = False) -> bool:
     """Show the plan, whose `text` may have a heading of its own. Returns whether to carry it out."""
     progress.finish()
     if call.dry_run:
-        call.show(plan, lambda: f"Plan (nothing was changed)\n\n{text()}")
+        hint = "\n\n-v shows the steps." if has_heading and not wants_details(call) else ""
+        call.show(plan, lambda: f"Plan (nothing was changed)\n\n{text()}{hint}")
     elif not call.yes or not call.reporting.quiet:
         show_text(lambda: f"{text()}\n" if has_heading else f"Plan\n\n{text()}\n", err=True)
     return not call.dry_run
@@ -343,28 +255,32 @@ def confirm_unreadable(call: Call, unreadable: Sequence[str], *, skip: bool) -> 
     if not unreadable or skip:
         return
     question = "The API server may not become ready with unreadable objects. Continue?"
-    if call.yes or not sys.stdin.isatty() or not click.confirm(question, err=True):
+    if not has_person(call) or not click.confirm(question, err=True):
         raise unreadable_error(unreadable)
 
 
 def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> int | None:
     """--yes confirms a plan, but does not answer this question."""
-    if call.yes or not sys.stdin.isatty():
+    if not has_person(call):
         return None
     progress.finish()
-    numbered = "\n".join(f"  {number}. {printable(line)}" for number, line in enumerate(sources, 1))
-    show_text(lambda: f"No source has all data of the others:\n\n{numbered}\n", err=True)
+
+    def text() -> str:
+        lines = (paragraph(f"  {number}. {printable(line)}", indent="     ") for number, line in enumerate(sources, 1))
+        return "\n".join(["No source has all data of the others:", "", *lines, ""])
+
+    show_text(text, err=True)
     answer: int = click.prompt("Recover from which one? (0 to stop)", type=click.IntRange(0, len(sources)), err=True)
     return answer - 1 if answer else None
 
 
 def _text_of(report: Any, *, in_full: bool) -> str:
     if isinstance(report, RollbackReport):
-        return texts.rollback_text(report)
+        return texts.rollback_text(report, in_full=in_full)
     if isinstance(report, JoinReport):
         return texts.join_text(report, in_full=in_full)
     if isinstance(report, LeaveReport):
         return texts.leave_text(report)
     if isinstance(report, StandByReport):
-        return texts.stand_by_text(report)
+        return texts.stand_by_text(report, in_full=in_full)
     return texts.report_text(report, in_full=in_full)

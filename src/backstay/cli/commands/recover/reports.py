@@ -1,13 +1,14 @@
 """The plans and reports of `backstay recover` for people.
 
-A plan has one sentence about what is wrong, then its warnings, then the same five rows for every kind of recovery. `in_full` is
-for -v and --plan: it adds steps, ids, routine notices and the other sources above those rows, which a terminal keeps in view.
+Each fits into 24 lines of 80 columns. A plan has one sentence about what is wrong, then its warnings, then the same rows for every
+kind of recovery. `in_full` is for -v: it adds steps, ids, routine notices and the other sources above those rows, which a terminal
+keeps in view.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import bullets, columns, pairs, printable
@@ -26,12 +27,25 @@ from backstay.recover import (
     StandByPlan,
     StandByReport,
 )
+from backstay.recover.bootstrap.lost_changes import Keys
 from backstay.recover.first_member import VALID_SECONDS
+from backstay.recover.host.plan import ID_FORMAT, PkiAction
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.rows import SourceRow
-from backstay.text.notices import WithNotices, warnings_of
+from backstay.resolve.recovery.ending import pki_reminders
+from backstay.resolve.recovery.later_pki import PkiPlan, PkiReport
+from backstay.text.notices import Routine, WithNotices, warnings_of
 from backstay.text.plural import counted
 from backstay.text.values import span_text
+
+_LONGEST_QUESTION = 72
+_PKI = {
+    PkiAction.RESTORE: "the saved CA and tokens come back, so the nodes can log in again (--pki keep leaves the present ones)",
+    PkiAction.KEEP: "the present CA and tokens stay, which locks out the nodes and users of the saved cluster (--pki restore "
+    "brings the saved ones back)",
+    PkiAction.KEEP_ROTATED: "the CA or the tokens were changed since, and stay as they are (--pki restore brings the saved ones "
+    "back)",
+}
 
 
 def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
@@ -52,9 +66,9 @@ def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
         *runners_up(plan.sources),
     ]
     rows = [
-        ("Source", source_title(row, own=str(plan.data_directory))),
-        ("Keys", keys_text(row, plan.missing_keys)),
-        ("Loses", loss_text(row, plan.why_incomplete if plan.adopts_log else "") if plan.why_incomplete else "nothing"),
+        restores_row(row, plan.missing_keys, own=str(plan.data_directory)),
+        loses_row(row, plan.why_incomplete, adopts_log=plan.adopts_log, is_reinstalled=plan.is_reinstalled),
+        *pki_rows(plan.pki),
         *_effects(plan),
     ]
     if plan.expected:
@@ -82,6 +96,37 @@ def question(verb: str, other_sources: int = 0, *, in_full: bool) -> str:
     return f"{verb}?" if in_full else f"{verb}? (-v shows the steps{others})"
 
 
+def name_question(verb: str, name: str, *, in_full: bool) -> str:
+    """The question below a plan that gives up the data of a running member."""
+    text = f"To {verb[0].lower()}{verb[1:]}, type the name of the member, {name}"
+    with_hint = f"{text} (-v shows the steps)"
+    return text if in_full or len(with_hint) > _LONGEST_QUESTION else with_hint
+
+
+def restores_row(row: SourceRow, missing: int | None, *, own: str = "", host: str = "") -> tuple[str, object]:
+    """The source and its keys. It lacks `missing` keys of the newest backup."""
+    parts = [source_title(row, own)]
+    if host:
+        parts.append(f"on {host}")
+    if row.keys is not None:
+        parts.append(counted(row.keys, "key"))
+    lacks = f"; it lacks {counted(missing, 'key')} of the newest backup" if missing else ""
+    return "Restores", ", ".join(parts) + lacks
+
+
+def loses_row(row: SourceRow, why_incomplete: str, *, adopts_log: bool, is_reinstalled: bool) -> tuple[str, object]:
+    """`why_incomplete` is empty if no acknowledged write is lost."""
+    if not why_incomplete:
+        return "Loses", "nothing"
+    lost = loss_text(row, why_incomplete if adopts_log else "")
+    return "Loses", f"{lost}, and the new cluster" if is_reinstalled else lost
+
+
+def pki_rows(pki: PkiAction) -> list[tuple[str, object]]:
+    """The row about the CA and the key for tokens, if the host has others than the backup."""
+    return [("Keys", _PKI[pki])] if pki else []
+
+
 def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
     names = [component.name for component in plan.components]
     is_k0s = any(component.supervisor is Supervisor.K0S for component in plan.components)
@@ -94,7 +139,7 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
         ("Restarts", "nothing; you start etcd afterwards" if plan.start_command else restart),
         (
             "Old data",
-            f"kept as {kept}" if plan.has_database else "no database is left; any other files are moved aside",
+            f"kept as {kept}" if plan.has_database else "no database is left; any other files of etcd are moved aside",
         ),
     ]
 
@@ -112,7 +157,7 @@ def notes(lines: Sequence[str]) -> list[str]:
 def source_title(row: SourceRow, own: str = "") -> str:
     """A source as people say it. `own` is the data directory of this host's member."""
     if not row.repository:
-        return row.name
+        return row.title or row.name
     backup = (
         f"the backup of {moment(datetime.fromisoformat(row.backup_time), seconds=row.needs_seconds)} ({row.repository})"
     )
@@ -125,7 +170,7 @@ def source_title(row: SourceRow, own: str = "") -> str:
 def runners_up(rows: Sequence[SourceRow]) -> list[str]:
     """The paragraphs about the sources after the first: those that could be used, and those that were left out."""
     usable = [
-        (row.options, _time_cell(row), _known(row.revision), _known(row.keys), _lost(row))
+        (row.options, _time_cell(row), _known(row.revision), _known(row.keys), _lost(row, "later writes"))
         for row in rows[1:]
         if not row.problem
     ]
@@ -137,17 +182,15 @@ def runners_up(rows: Sequence[SourceRow]) -> list[str]:
     ]
 
 
-def source_text(choice: SourceChoice) -> str:
-    """The chosen source and the runners-up, for a distribution that restores the data itself."""
-    lost = _lost(choice.rows[0]) if choice.why_incomplete else "nothing that this member has acknowledged"
+def source_text(choice: SourceChoice, *, in_full: bool) -> str:
+    """The chosen source, for a distribution that restores the data itself."""
     row = choice.rows[0]
-    summary = pairs([("Source", source_title(row)), ("Keys", _known(row.keys)), ("Loses", lost)])
-    return "\n\n".join([*runners_up(choice.rows), *notes(choice.notices), summary])
-
-
-def keys_text(row: SourceRow, missing: int | None) -> str:
-    """The keys of a source, which lacks `missing` keys of the newest backup."""
-    return f"{_known(row.keys)}" + (f"; it lacks {counted(missing, 'key')} of the newest backup" if missing else "")
+    lost = "nothing that this member has acknowledged"
+    if choice.why_incomplete:
+        lost = loss_text(row, choice.why_incomplete if choice.local.files is not None else "")
+    warnings = [notice for notice in choice.notices if not isinstance(notice, Routine)]
+    before = [*runners_up(choice.rows), *notes(choice.notices)] if in_full else notes(warnings)
+    return "\n\n".join([*before, pairs([restores_row(row, None), ("Loses", lost)])])
 
 
 def loss_text(row: SourceRow, why_incomplete: str) -> str:
@@ -160,8 +203,8 @@ def loss_text(row: SourceRow, why_incomplete: str) -> str:
     return f"everything that was written after {when or 'this state'}"
 
 
-def _lost(row: SourceRow) -> str:
-    return _amounts(row.lost_seconds, row.lost_revisions) or "unknown"
+def _lost(row: SourceRow, otherwise: str = "unknown") -> str:
+    return _amounts(row.lost_seconds, row.lost_revisions) or otherwise
 
 
 def _amounts(seconds: int | None, revisions: int | None) -> str:
@@ -196,25 +239,20 @@ def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, obj
     """The first rows of a plan in which the `kept` members go on serving. The `losing` ones may have writes of their own."""
     lost = f"any writes that are only on {', '.join(losing)}" if losing else "nothing that the cluster has acknowledged"
     return [
-        ("Source", f"the cluster that serves on {', '.join(kept)}"),
-        ("Keys", "all keys of that cluster"),
+        ("Restores", f"all keys of the cluster that serves on {', '.join(kept)}"),
         ("Loses", lost),
     ]
 
 
 def leave_plan_text(plan: LeavePlan) -> str:
     """The plan to remove a member, for people."""
-    summary = pairs([("Leaves", _with_id(plan.name, plan.member)), ("Remain", ", ".join(plan.remaining))])
+    summary = pairs([("Leaves", plan.name), ("Remain", ", ".join(plan.remaining))])
     return "\n\n".join([*notes(plan.notices), summary])
 
 
 def leave_text(report: LeaveReport) -> str:
     """The report of a removed member, for people."""
-    return pairs([("Left", _with_id(report.name, report.member)), ("Remain", ", ".join(report.remaining))])
-
-
-def _with_id(name: str, member: str) -> str:
-    return f"{name} (member {member})" if member else name
+    return pairs([("Left", report.name), ("Remain", ", ".join(report.remaining))])
 
 
 def stand_by_plan_text(plan: StandByPlan) -> str:
@@ -224,11 +262,10 @@ def stand_by_plan_text(plan: StandByPlan) -> str:
 
 def report_text(report: RecoverReport, *, in_full: bool) -> str:
     """The report of a new cluster on this host."""
-    rows = [*recovered_rows(report), *backup_rows(report.backups), *_kept_rows(report.kept)]
+    rows = [*recovered_rows(report), *backup_rows(report.backups, in_full=in_full), *_kept_rows(report.kept)]
     parts = [
-        *(report_details(report) if in_full else ()),
-        *lost_keys(report),
-        *notes(report.notes),
+        *([*report_details(report), *lost_keys(report)] if in_full else ()),
+        *notes(shown_notes(report, in_full=in_full)),
         f"{pairs(rows)}\n{lost_text(report, in_full=in_full)}",
         *_start_by_hand(report.start_command),
         *reminders(report.reminders),
@@ -236,6 +273,11 @@ def report_text(report: RecoverReport, *, in_full: bool) -> str:
     if report.next_hosts:
         parts.append(_next(report.next_hosts, report.next_command))
     return "\n\n".join(parts)
+
+
+def shown_notes(report: RecoverReport | JoinReport, *, in_full: bool) -> list[str]:
+    """Only -v shows a note that leaves nothing to do."""
+    return [note for note in report.notes if in_full or note not in report.routine_notes]
 
 
 def report_details(report: RecoverReport) -> list[str]:
@@ -258,16 +300,18 @@ def report_details(report: RecoverReport) -> list[str]:
 
 def recovered_rows(report: RecoverReport) -> list[tuple[str, object]]:
     """The first rows of a report."""
-    return [("Recovered", f"{report.cluster_name} from {_title_in(report)}"), ("Keys", report.keys)]
+    recovered = ("Recovered", f"{report.cluster_name} from {_title_in(report)}, {counted(report.keys, 'key')}")
+    return [recovered, ("Keys", "the saved CA and tokens are back")] if report.pki is PkiAction.RESTORE else [recovered]
 
 
 def _title_in(report: RecoverReport) -> str:
     return source_title(report.source, report.data_directory) if report.source is not None else report.snapshot
 
 
-def backup_rows(backups: Sequence[str]) -> list[tuple[str, object]]:
-    """The row about the new backups, if there are any."""
-    return [("Backed up", ", ".join(backups))] if backups else []
+def backup_rows(backups: Sequence[str], *, in_full: bool) -> list[tuple[str, object]]:
+    """The row about the new backups, if there are any. Each is given as REPO@BACKUP."""
+    repositories = dict.fromkeys(backup.partition("@")[0] for backup in backups)
+    return [("Backed up", ", ".join(backups) if in_full else f"to {', '.join(repositories)}")] if backups else []
 
 
 def _kept_rows(kept: Sequence[str]) -> list[tuple[str, object]]:
@@ -281,8 +325,13 @@ def reminders(lines: Sequence[str]) -> list[str]:
 
 def join_text(report: JoinReport, *, in_full: bool) -> str:
     """The report of a join; the command for the next host comes last."""
-    rows = [("Joined", f"{report.joined}, through {report.url}"), members_row(report), *_kept_rows(report.kept)]
-    parts = [*(join_details(report) if in_full else ()), *notes(report.notes), pairs(rows)]
+    rows = [
+        ("Joined", f"{report.joined}, through {report.url}"),
+        members_row(report),
+        *backup_rows(report.backups, in_full=in_full),
+        *_kept_rows(report.kept),
+    ]
+    parts = [*(join_details(report) if in_full else ()), pairs(rows), *notes(shown_notes(report, in_full=in_full))]
     if report.next_hosts:
         parts.append(_next(report.next_hosts, report.next_command))
     return "\n\n".join(parts)
@@ -307,9 +356,11 @@ def join_details(report: JoinReport) -> list[str]:
     return [columns(("MEMBER", "ROLE", "ID", "ENDPOINT"), members), pairs(rows)]
 
 
-def stand_by_text(report: StandByReport) -> str:
+def stand_by_text(report: StandByReport, *, in_full: bool) -> str:
     """The stopped parts, and the line for the host that recovers the cluster."""
-    rows = [("Stands by", report.host), ("Manifests", f"wait in {report.aside}"), ("Journal", report.journal)]
+    rows = [("Stands by", report.host)]
+    if in_full:
+        rows += [("Manifests", f"wait in {report.aside}"), ("Journal", report.journal)]
     if report.founder == report.host:
         return (
             f"{pairs(rows)}\n\nNow create the new cluster here with `backstay recover --from`, and the --seen options that the "
@@ -333,25 +384,33 @@ def lost_text(report: RecoverReport, *, in_full: bool) -> str:
         lost = f"{_amounts(report.lost_seconds, report.lost_revisions)}, as the log of the member shows"
     elif report.why_incomplete:
         lost = f"unknown, because {report.why_incomplete}"
-    elif not loss.old_directory:
-        lost = f"unknown, because {loss.why_unknown}"
     else:
-        why = f": {loss.why_unknown}" if in_full else ""
-        lost = f"unknown. The old data could not be compared with {_title_in(report)}{why}"
-    return paragraph(f"Lost: {printable(lost)}")
+        lost = loss_text(report.source, "") if report.source is not None else "everything after this source"
+        lost += f". The old data could not be compared: {loss.why_unknown}" if in_full else ""
+    lines = [paragraph(f"Lost: {printable(lost)}")]
+    if not in_full:
+        changed = ((what, keys) for what, keys in _changed_keys(report) if keys.count)
+        lines += [bullets([f"keys {what}: {keys.count}, such as {keys.listed[0]}"]) for what, keys in changed]
+    return "\n".join(lines)
+
+
+def _changed_keys(report: RecoverReport) -> list[tuple[str, Keys]]:
+    """Empty if they are unknown."""
+    loss = report.loss
+    if report.lost_nothing or loss.why_unknown:
+        return []
+    return [
+        ("created, now gone", loss.created),
+        ("changed, now older", loss.changed),
+        ("deleted, now back", loss.deleted),
+    ]
 
 
 def lost_keys(report: RecoverReport) -> list[str]:
     """The paragraph that lists the keys whose changes are lost, if they are known."""
-    loss = report.loss
-    if report.lost_nothing or loss.why_unknown:
+    if not (kinds := _changed_keys(report)):
         return []
     lines = [paragraph(f"Since {printable(_title_in(report))}:")]
-    kinds = (
-        ("created, now gone", loss.created),
-        ("changed, now older", loss.changed),
-        ("deleted, now back", loss.deleted),
-    )
     for what, keys in kinds:
         lines.append(f"  keys {what}: {keys.count}")
         lines += [f"    {printable(key)}" for key in keys.listed]
@@ -360,9 +419,38 @@ def lost_keys(report: RecoverReport) -> list[str]:
     return ["\n".join(lines)]
 
 
-def rollback_text(report: RollbackReport) -> str:
+def recovery_title(identifier: str) -> str:
+    """A recovery as people say it. Its id is its time."""
+    began = datetime.strptime(identifier, ID_FORMAT).replace(tzinfo=UTC)
+    return f"the recovery of {moment(began, seconds=True)}"
+
+
+def pki_plan_text(plan: PkiPlan) -> str:
+    """The plan that only brings the saved keys back."""
+    rows = [
+        ("Keys", "the saved CA and tokens come back, so the nodes can log in again"),
+        ("Locks out", "whoever has got a certificate or token since the new installation"),
+        ("Restarts", f"etcd, the control plane and the kubelet on {', '.join(plan.hosts)}"),
+        ("Data", "stays as it is; --rollback undoes the keys with the whole recovery"),
+    ]
+    return pairs(rows)
+
+
+def pki_text(report: PkiReport, *, in_full: bool) -> str:
+    """The report of that plan."""
+    rows = [
+        ("Keys", f"the saved CA and tokens are back on {', '.join(report.hosts)}"),
+        *backup_rows(report.backups, in_full=in_full),
+    ]
+    return "\n\n".join([pairs(rows), *reminders([*pki_reminders(PkiAction.RESTORE), *report.notes])])
+
+
+def rollback_text(report: RollbackReport, *, in_full: bool) -> str:
     """The report of a rollback for a person."""
-    rows: list[tuple[str, object]] = [("Rolled back", report.id), ("Old data", ", ".join(report.restored) or "none")]
+    rows: list[tuple[str, object]] = [
+        ("Rolled back", recovery_title(report.id)),
+        ("Old data", ", ".join(report.restored) or "none"),
+    ]
     if report.kept:
         rows.append(("Kept", f"the data of the recovery, in {', '.join(report.kept)}"))
     started = ", ".join(report.started)
@@ -370,8 +458,9 @@ def rollback_text(report: RollbackReport) -> str:
         rows.append(("Started", started or "nothing"))
     else:
         rows.append(("Starting", f"{started}; `{suggest(OWN, 'sudo backstay doctor')}` shows whether they work"))
-    rows.append(("Journal", report.journal))
-    return "\n\n".join([*notes(report.notes), pairs(rows), *_start_by_hand(report.start_command)])
+    if in_full:
+        rows.append(("Journal", report.journal))
+    return "\n\n".join([pairs(rows), *reminders(report.notes), *_start_by_hand(report.start_command)])
 
 
 def _start_by_hand(command: str) -> list[str]:

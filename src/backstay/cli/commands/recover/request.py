@@ -8,6 +8,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.recover import JoinOptions, RecoverOptions, parse_survivor
 from backstay.recover.distributions import Distribution
+from backstay.recover.host.lockout import PkiWish
 from backstay.recover.votes import Answers
 from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.sources import Sources
@@ -57,10 +58,18 @@ class RecoverRequest(NamedTuple):
     data_dir: Path | None
     skip_preflight: bool
 
+    @property
+    def may_want_only_pki(self) -> bool:
+        """Whether the options ask for the saved keys, and name no data."""
+        if not isinstance(self.mode, NewData) or self.mode.bootstrap.pki is not PkiWish.RESTORE:
+            return False
+        return not (self.source.text or self.source.sources.at or self.answers.seen or self.answers.gone)
+
 
 def parse_request(
     *,
     source: str | None,
+    argument: str | None,
     roll_forward: bool,
     join: str | None,
     stand_by: bool,
@@ -82,9 +91,13 @@ def parse_request(
     skip_hash_check: bool,
     skip_preflight: bool,
     sources: Sources,
+    pki: str | None,
+    has_person: bool,
 ) -> RecoverRequest:
     """Raises `USAGE` if the options do not fit together."""
-    _refuse_empty({"--from": source, "--join": join, "--leave": leave_name})
+    _refuse_empty({"--from": source, "SOURCE": argument, "--join": join, "--leave": leave_name})
+    _refuse_contradictions({"--from": source, "SOURCE": argument})
+    source = source or argument
     others = {
         "--join": join,
         "--leave": leave_name,
@@ -96,7 +109,13 @@ def parse_request(
     _refuse_contradictions({"--from": source and not join, **others})
     founds = not any(others.values())
     _refuse_strays("--from", source, {"--roll-forward": roll_forward})
-    _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster, "--lease": lease})
+    of_new_cluster: dict[str, object] = {
+        "--at": sources.at,
+        "--cluster": sources.cluster,
+        "--lease": lease,
+        "--pki": pki,
+    }
+    _refuse_strays("--from, or alone", founds, of_new_cluster)
     _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
     has_others = founds or stand_by or rollback or resume
     _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--seen": seen})
@@ -116,7 +135,12 @@ def parse_request(
         mode = StandBy(leaving=leave_name or "", founder=whom or "")
     else:
         bootstrap = RecoverOptions(
-            Path(source or ""), skip_hash_check=skip_hash_check, gone=gone, seen=survivors, keeps_leases=lease == "keep"
+            Path(source or ""),
+            skip_hash_check=skip_hash_check,
+            gone=gone,
+            seen=survivors,
+            keeps_leases=lease == "keep",
+            pki=_pki_wish(pki, has_person=has_person),
         )
         joining = JoinOptions(url=join, founder=founder, replaces=replaces, gone=gone) if join else None
         distribution = _distribution(whom) if whom else None
@@ -129,6 +153,12 @@ def parse_request(
         data_dir=data_dir,
         skip_preflight=skip_preflight,
     )
+
+
+def _pki_wish(option: str | None, *, has_person: bool) -> PkiWish:
+    if option is not None:
+        return PkiWish(option)
+    return PkiWish.OFFER if has_person else PkiWish.NONE
 
 
 def _distribution(name: str) -> Distribution:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from datetime import datetime
 
 import click
 
@@ -14,21 +13,21 @@ from backstay.recover.rollback import OldData, RollbackLoss, greatest_loss, refu
 
 
 def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
-    """The date of the recovery and the writes since, as rows of a plan."""
+    """The writes since the recovery, as a row of a plan."""
     if not losses:
         return [("Loses", "no write")]
     loss = greatest_loss(losses)
-    began = min(datetime.fromisoformat(one.began) for one in losses)
     kept = "" if loss.writes == 0 else "; the directory with them is kept"
     lost = f"{loss}{kept}"
     if all(one.old_data is not OldData.PRESENT for one in losses):
         lost = f"all keys on {', '.join(one.member for one in losses)}, which had none before; the directory with them is kept"
-    return [("Date", f"{began:%Y-%m-%d %H:%M} UTC"), ("Loses", lost)]
+    return [("Loses", lost)]
 
 
-def key_rows(notices: Sequence[str], unreadable: Sequence[str]) -> list[tuple[str, object]]:
-    """What the API servers need for the old data, as rows of a plan."""
-    return [*(("Encryption", notice) for notice in notices), *unreadable_rows(unreadable)]
+def key_rows(notices: Sequence[str], unreadable: Sequence[str], *, has_restored_pki: bool) -> list[tuple[str, object]]:
+    """The keys that change with the old data, as rows of a plan."""
+    pki = [("Keys", "the CA and tokens from before the recovery come back")] if has_restored_pki else []
+    return [*pki, *(("Encryption", notice) for notice in notices), *unreadable_rows(unreadable)]
 
 
 def confirm_rollback(call: Call, losses: Sequence[RollbackLoss], cluster_name: str) -> str:

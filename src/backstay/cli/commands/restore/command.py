@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
+from dataclasses import asdict
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
 
 import click
 
 from backstay import errors
-from backstay.backups.restore.pin import kept_from_deletion
-from backstay.backups.restore.restore import DataDirOptions, PointPlan, RestoredPoint, plan_restore, restore
+from backstay.backups.restore.restore import (
+    DataDirOptions,
+    PointPlan,
+    RestoredPoint,
+    plan_restore,
+    refuse_existing_file,
+)
 from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.cli.commands.restore.companions import CompanionsRestore
 from backstay.cli.commands.restore.data_dir import DirectoryOptions, directory_options
@@ -20,7 +25,6 @@ from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.time_zone import utc_remark
 from backstay.cli.output.backups import (
-    say_shared_names,
     state_name,
     state_plain,
     state_rows,
@@ -28,31 +32,23 @@ from backstay.cli.output.backups import (
     state_time,
 )
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import bullets, pairs, printable
+from backstay.cli.output.restore import next_steps, report_text, restored_text
+from backstay.cli.output.tables import pairs
 from backstay.cli.output.times import moment
-from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, advice, fragment, suggest
-from backstay.formats.times import lacks_offset, read_time
-from backstay.repository.archive.moments import open_chosen
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.repository.archive.timeline import State
-from backstay.repository.lineage.catalogue import without_lost_history
-from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.reader import PointReader
-from backstay.repository.points.selection import LATEST, choose, choose_newest
 from backstay.repository.points.store_keys import store_keys
 from backstay.repository.repository import Repository
-from backstay.resolve.breaks import warn_if_extra, warn_of_breaks, warn_of_deletions
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
-from backstay.runtime.malloc import keep_small_blocks
+from backstay.resolve.restore_job import choose_state, copy_snapshot, restore_state, without_skip_hash_check
+from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
 from backstay.telemetry.details import tell_detail
-from backstay.text.plural import counted
 from backstay.text.values import size_text
 
 
@@ -156,27 +152,21 @@ def command(
             where="--encryption-config",
             next_step="leave out --encryption-config: a restore copies encrypted objects unchanged",
         )
-    is_plain = os.path.isfile(call.location) or is_folder(call.location)
-    if is_plain and os.path.isdir(call.location) and not (companions or only_plan):
-        directory.directory_options(target)  # refuses wrong options before the files are read
-        call.location = chosen_snapshot(
-            call.location, call.access.unpacking(), call.reporting, at=at or "", cluster=cluster
+    if os.path.isfile(call.location) or is_folder(call.location):
+        _refuse_repository_options(
+            call.location, of_folder=bool(at or cluster), of_repository=bool(companions or only_plan)
         )
-        at, cluster = None, ""
-    if is_plain:
-        from backstay.cli.commands.restore.snapshot_file import restore_file
-
-        restore_file(call, target, directory, needs_repository=bool(at or cluster or companions or only_plan))
+        _from_file(call, target, directory.directory_options(target), at or "", cluster)
         return ExitStatus.OK
     if remark := utc_remark(at or "", call.now()):
         call.reporting.note(remark)
     options = directory.directory_options(target) if target else None
     copies = call.turn_to_best_copy(at or "", cluster)
     with call.progress() as progress, call.opened(accepts_remains=True) as opened:
-        choice = _choose(call, opened, at, cluster if copies is None else copies.best.cluster)
-        warn_of_deletions(opened, choice.state, call.access, call.reporting)
-        point = open_chosen(opened, choice.state)
-        state = choice.state._replace(point=without_lost_history(opened, choice.state.point))
+        cluster = cluster if copies is None else copies.best.cluster
+        choice = choose_state(opened, at, cluster, call.access, call.reporting)
+        point = choice.point
+        state = choice.state
         beside = None
         if companions is not None and not only_plan:
             beside = CompanionsRestore(PointReader(opened, choice.backup), companions, call.access)
@@ -193,7 +183,9 @@ def command(
             data = {**_plan_data(plan, state), **_data(beside)}
             text = partial(_plan_text, plan, state, in_full=call.reporting.verbose)
         else:
-            restored = _restore(call, opened, choice, point, plan, progress, beside)
+            _announce(plan.target, plan.directory, call.reporting)
+            then = None if beside is None else beside.run
+            restored = restore_state(opened, choice, plan, clock=call.clock, progress=progress, then=then)
             data = {**as_data(restored, state), **_data(beside)}
             text = partial(as_text, restored, state, in_full=call.reporting.verbose)
     if opened.unchecked:
@@ -214,44 +206,83 @@ def command(
     return ExitStatus.WARNINGS
 
 
-class _Choice(NamedTuple):
-    """The state to restore, and the `backup` whose companions belong to it."""
-
-    state: State
-    backup: Manifest
-    since: int
-    """The newest manifest of the lineage that was read."""
-    problem: errors.BackstayError | None = None
-    """The damage of the archive that hides newer changes."""
-
-
-def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluster: str) -> _Choice:
-    catalogue = read_candidates(repository, LATEST if at is None else at, cluster)
-    if at is not None and catalogue.damage and catalogue.is_named(at):
-        call.reporting.warn(
-            f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because the backup that you named can be "
-            "verified on its own"
+def _refuse_repository_options(location: str, *, of_folder: bool, of_repository: bool) -> None:
+    """Raise `USAGE` for options that a file or a folder cannot follow."""
+    is_directory = os.path.isdir(location)
+    if of_repository or (of_folder and not is_directory):
+        kind, options = ("a folder of snapshots", "") if is_directory else ("a file", "--at, --cluster, ")
+        raise errors.USAGE.error(
+            f"`{location}` is {kind}, but {options}--companions and --plan need a repository",
+            next_step="leave out these options; --dry-run shows the plan for a file",
         )
-    else:
-        catalogue.require_sound()
-    points = catalogue.of_cluster(cluster)
-    say_shared_names(repository, points, call.reporting)
-    if at in (None, LATEST):
-        warn_of_breaks(repository, call.access, cluster, call.reporting)
-    if at is None:
-        state, problem = choose_newest(repository, points)
-        if state.window is None:
-            warn_if_extra(repository, state.point, call.access, call.reporting)
-        else:
-            from backstay.resolve.archived_deletions import warn_of_mass_deletion
 
-            warn_of_mass_deletion(repository, state, call.access, call.reporting)
-        return _Choice(state, points[-1], catalogue.last_of(state.point.lineage), problem)
-    say_zone(at, call.reporting)
-    state = choose(repository, points, at)
-    if at == LATEST:
-        warn_if_extra(repository, state.point, call.access, call.reporting)
-    return _Choice(state, state.point, catalogue.last_of(state.point.lineage))
+
+def _from_file(call: RepositoryCall, target: str, options: DataDirOptions | None, at: str, cluster: str) -> None:
+    """Restore a snapshot file, or the file of a folder that `at` and `cluster` choose."""
+    unpacking = call.access.unpacking()
+    source = Path(call.location)
+    if source.is_dir():
+        source = Path(chosen_snapshot(call.location, unpacking, call.reporting, at=at, cluster=cluster))
+    with without_skip_hash_check(source):
+        if options is None:
+            _file_to_file(call, source, Path(target), unpacking)
+        else:
+            _file_to_directories(call, source, Path(target), options, unpacking)
+
+
+def _file_to_file(call: RepositoryCall, source: Path, target: Path, unpacking: Unpacking) -> None:
+    if call.dry_run:
+        refuse_existing_file(target)
+        call.show({"file": str(target), "source": str(source)}, partial(_file_plan_text, source, target, None))
+        return
+    _announce(target, None, call.reporting)
+    with call.progress() as progress:
+        report = copy_snapshot(source, target, unpacking, progress)
+    rows = [("Size", size_text(report.size)), ("Revision", report.revision), ("SHA-256", report.sha256)]
+
+    def text() -> str:
+        details = pairs(rows) if call.reporting.verbose else ""
+        return restored_text(f"the snapshot {source}", str(target), report.keys, details=details, notes=report.notes)
+
+    call.show(asdict(report) | {"source": str(source), "notes": list(report.notes)}, text)
+
+
+def _file_to_directories(
+    call: RepositoryCall, source: Path, target: Path, options: DataDirOptions, unpacking: Unpacking
+) -> None:
+    from backstay.resolve.snapshot_restore import restore_directories
+
+    with call.progress() as progress:
+        output = restore_directories(
+            source,
+            options.cluster,
+            options.targets,
+            options.changes,
+            parent=options.parent,
+            unpacking=unpacking,
+            dry_run=call.dry_run,
+            progress=progress,
+        )
+
+    def text() -> str:
+        plan = output.plan
+        result = output.result
+        if call.reporting.verbose:
+            return report_text(output)
+        if result is None:
+            return _file_plan_text(source, target, options)
+        what = f"the snapshot {source}"
+        keys = result.live_key_count
+        return restored_text(what, f"{target}/", keys, notes=plan.notices, following=next_steps(plan))
+
+    call.show(output, text)
+
+
+def _file_plan_text(source: Path, target: Path, options: DataDirOptions | None) -> str:
+    kind = "a snapshot file" if options is None else _directories(options)
+    return pairs(
+        [("Would read", f"{source}, {size_text(source.stat().st_size)}"), ("Would write", f"{target}, {kind}")]
+    )
 
 
 def _forecast(
@@ -268,39 +299,6 @@ def _forecast(
     progress.begin("reading keys", None)
     outlook = RestorePreview(repository, point, state, decryption_of(encryption_config))
     return outlook.as_data(target), partial(outlook.as_text, target, in_full=reporting.verbose)
-
-
-def _restore(
-    call: RepositoryCall,
-    repository: Repository,
-    choice: _Choice,
-    point: PointReader,
-    plan: PointPlan,
-    progress: Progress,
-    beside: CompanionsRestore | None,
-) -> RestoredPoint:
-    keep_small_blocks()
-    _announce(plan, call.reporting)
-    with kept_from_deletion(
-        repository, choice.state.point, clock=call.clock, entropy=os.urandom, progress=progress, since=choice.since
-    ) as watched:
-        restored = restore(point, plan, disk=LocalDisk(), clock=call.clock, entropy=os.urandom, progress=watched)
-        if plan.directory is not None:
-            from backstay.host.ownership import give_restored
-
-            give_restored(plan.directory.targets[0].directory, *_target_directories(plan.directory))
-        if beside is not None:
-            beside.run()
-    return restored
-
-
-def say_zone(at: str, reporting: Reporting) -> None:
-    """If this host is not in UTC, say how a time without an offset was understood, because it may be meant as a local time."""
-    span = read_time(at) if lacks_offset(at) else None
-    local = None if span is None else span.begin.replace(tzinfo=None).astimezone()
-    if local is not None and local.utcoffset():
-        wanted = fragment("--at {}", f"{at}{local:%z}")
-        reporting.note(f"`{at}` is a time in UTC; for the local time of this host, write `{wanted}`")
 
 
 def _data(beside: CompanionsRestore | None) -> dict[str, Plain]:
@@ -337,21 +335,16 @@ def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
 def as_text(restored: RestoredPoint, state: State, *, in_full: bool) -> str:
     """The result for people: one sentence, and what they must know to use it. `in_full` adds the proof and every change."""
     plan, directory_plan = restored.plan, restored.directory_plan
-    target = plan.target if directory_plan is None else f"{plan.target}/"
     origin = f" from {name}" if (name := implied_repository()) else ""
-    sentence = f"Restored {state_name(state)}{origin} to {target}: {counted(restored.rebuilt.keys, 'key')}, verified."
-    parts = [paragraph(printable(sentence))]
-    if in_full:
-        parts.append(pairs(_details(restored, state)))
-    if notes := list(_notes(restored, in_full=in_full)):
-        parts.append(f"Note:\n{bullets(notes)}")
-    if directory_plan is not None:
-        from backstay.cli.commands.snapshot.restore import next_steps
-
-        parts.append(paragraph(next_steps(directory_plan)))
-    elif in_full:
-        parts.append(paragraph(_next_with_file(plan)))
-    return "\n\n".join(parts)
+    following = _next_with_file(plan) if in_full else ""
+    return restored_text(
+        f"{state_name(state)}{origin}",
+        str(plan.target) if directory_plan is None else f"{plan.target}/",
+        restored.rebuilt.keys,
+        details=pairs(_details(restored, state)) if in_full else "",
+        notes=list(_notes(restored, in_full=in_full)),
+        following=following if directory_plan is None else next_steps(directory_plan),
+    )
 
 
 def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
@@ -367,7 +360,7 @@ def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
         )
     rows: list[tuple[str, object]] = [
         *state_rows(state, plan.facts, restored.rebuilt.keys),
-        ("Restored", f"{plan.target}, {_kind(plan)}"),
+        ("Restored", f"{plan.target}, {_kind(plan.directory)}"),
         ("SHA-256", restored.sha256),
         ("Proven", proven),
         *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_of_history or restored.closed_gaps else ()),
@@ -405,17 +398,17 @@ def _next_with_file(plan: PointPlan) -> str:
     return f"Next: on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd. {_BUMP}"
 
 
-def _announce(plan: PointPlan, reporting: Reporting) -> None:
+def _announce(target: Path, options: DataDirOptions | None, reporting: Reporting) -> None:
     """A name without a suffix, or with etcd's, may be meant as a directory."""
-    sentence = f"restoring to {plan.target}, {_kind(plan)}"
-    if plan.directory is None and plan.target.suffix in ("", ".etcd"):
+    sentence = f"restoring to {target}, {_kind(options)}"
+    if options is None and target.suffix in ("", ".etcd"):
         reporting.note(f"{sentence} (for a data directory, end the name with a slash)")
     else:
         tell_detail(sentence)
 
 
-def _kind(plan: PointPlan) -> str:
-    return "a snapshot file" if plan.directory is None else f"{_directories(plan.directory)} for etcd"
+def _kind(options: DataDirOptions | None) -> str:
+    return "a snapshot file" if options is None else f"{_directories(options)} for etcd"
 
 
 def _plan_data(plan: PointPlan, state: State) -> dict[str, Plain]:
@@ -436,15 +429,6 @@ def _plan_text(plan: PointPlan, state: State, *, in_full: bool) -> str:
             ("Would read", f"{plan.read_objects} objects, {size_text(plan.read_bytes)}"),
             ("Would write", f"{plan.target}, {kind}, {size_text(plan.written_bytes)}"),
         ]
-    )
-
-
-def _target_directories(options: DataDirOptions) -> tuple[Path | None, ...]:
-    """The directories that a restore creates."""
-    return (
-        (options.targets[0].directory, options.targets[0].wal_directory)
-        if options.parent is None
-        else (options.parent,)
     )
 
 

@@ -1,19 +1,15 @@
 """`backstay snapshot restore`: etcdutl's command and flags, with additional checks.
 
-This module reads the arguments, and shows the plan or the report. `backstay.snapshot.restore` does the work.
+This module reads the arguments, and shows the plan or the report. `resolve.snapshot_restore` does the work.
 """
 
 from __future__ import annotations
 
-import contextlib
-import shutil
-from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from backstay import errors
-from backstay.cli import invocation
 from backstay.cli.command_groups import etcd_command
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import (
@@ -24,34 +20,15 @@ from backstay.cli.options.shared import (
     reporting_options,
     switch_option,
 )
-from backstay.cli.output.line_wrap import paragraph, wrapped_lines
 from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.restore import report_text
 from backstay.cli.output.result import show
-from backstay.cli.output.tables import bullets, columns, pairs, printable
-from backstay.durable import LocalDisk
-from backstay.errors.suggest import OWN, ROUTINE, suggest
-from backstay.host.ownership import give_restored
-from backstay.runtime.malloc import keep_small_blocks
-from backstay.runtime.quick_dataclass import dataclass
-from backstay.snapshot import restore as snapshot_restore
+from backstay.resolve.snapshot_restore import restore_directories
 from backstay.snapshot.opened import Unpacking
-from backstay.snapshot.restore import Changes, LeaseTreatment, RestorePlan, RestoreResult, members
-from backstay.snapshot.restore.directories import refuse_occupied_targets
+from backstay.snapshot.restore import Changes, LeaseTreatment, members
 from backstay.snapshot.restore.targets import all_targets, own_target
-from backstay.snapshot.roll_forward.report import RollForward
-from backstay.text.plural import counted
-from backstay.text.values import NO_COMPACTION, size_text
 
 _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
-
-
-@dataclass(frozen=True, slots=True)
-class RestoreOutput:
-    """The output for JSON and YAML: the plan, and the result, which is null with --dry-run; and what --roll-forward adds."""
-
-    plan: RestorePlan
-    result: RestoreResult | None
-    roll_forward: RollForward | None = None
 
 
 @etcd_command(
@@ -152,7 +129,6 @@ def command(
     unpacking: Unpacking,
     output: EtcdFormat,
     reporting: Reporting,
-    is_brief: bool = False,  # set by `backstay restore FILE`
 ) -> None:
     """Create data directories of a new cluster from SOURCE: a snapshot (compressed or not), a bare db file, or a data directory.
 
@@ -185,113 +161,28 @@ def command(
         targets = all_targets(cluster, parent)
     else:
         targets = (own_target(cluster, name, data_dir or "", wal_dir, initial_advertise_peer_urls),)
-    refuse_occupied_targets(targets, parent)
     changes = Changes(
         bump=bump_revision,
         keep_revision=keep_revision,
         clear_alarms=clear_alarms,
         leases=LeaseTreatment(lease),
     )
-    keep_small_blocks()
     progress = reporting.watch()
     try:
-        unpacking = replace(unpacking, progress=progress)
-        with contextlib.ExitStack() as stack:
-            rolled = None
-            if log_of is None:
-                store = stack.enter_context(
-                    snapshot_restore.open_source(source, skip_hash_check=skip_hash_check, unpacking=unpacking)
-                )
-            else:
-                from backstay.snapshot.roll_forward.source import open_rolled_source
-
-                rolled = stack.enter_context(
-                    open_rolled_source(source, log_of, skip_hash_check=skip_hash_check, unpacking=unpacking)
-                )
-                store = rolled.store
-            digest = None
-            if not dry_run and not skip_hash_check and store.trailer is not None and not store.path.is_dir():
-                digest = stack.enter_context(snapshot_restore.SourceDigest(store))
-            facts = snapshot_restore.examine(store, skip_hash_check=skip_hash_check, progress=progress, digest=digest)
-            facts = rolled.described(facts) if rolled is not None else facts
-            plan = snapshot_restore.make_plan(facts, changes, cluster, targets)
-            result = None
-            if not dry_run:
-                result = snapshot_restore.restore(
-                    store, plan, cluster, targets, disk=LocalDisk(), progress=progress, parent=parent, digest=digest
-                )
-                directories = (parent,) if parent is not None else (targets[0].directory, targets[0].wal_directory)
-                give_restored(targets[0].directory, *directories)
+        shown = restore_directories(
+            source,
+            cluster,
+            targets,
+            changes,
+            parent=parent,
+            unpacking=unpacking,
+            dry_run=dry_run,
+            progress=progress,
+            skip_hash_check=skip_hash_check,
+            log_of=log_of,
+        )
     finally:
         progress.finish()
-    if rolled is not None and not rolled.report.is_complete:
-        reporting.warn(f"later writes may be missing: {rolled.report.why}", ending=rolled.report.ending.value)
-    shown = RestoreOutput(plan, result, rolled.report if rolled is not None else None)
-    show(shown, _FORMATS.get(output, Format.TABLE), lambda: _brief_text(shown) if is_brief else _text(shown))
-
-
-def next_steps(plan: RestorePlan) -> str:
-    """How to start etcd on the restored data."""
-    (first, *others) = plan.members
-    if plan.encrypted_with:
-        serve = suggest(OWN, "backstay serve --data-dir {} --encryption-config FILE", first.directory or "DIR")
-        return f"Next: start it with `{serve}`, where FILE contains {' and '.join(plan.encrypted_with)}"
-    if others or not first.directory:
-        return "Next: start etcd on each directory"
-    start = f"start it with `{suggest(ROUTINE, 'etcd --name {} --data-dir {}', first.name, first.directory)}`"
-    if not plan.kubernetes_prefix and shutil.which("etcd", path=invocation.current().environment.get("PATH")) is None:
-        serve = suggest(OWN, "backstay serve --name {} --data-dir {}", first.name, first.directory)
-        return f"Next: start it with `{serve}`; etcd takes the same flags"
-    if not plan.kubernetes_prefix:
-        return f"Next: {start}"
-    recover = suggest(OWN, "sudo backstay recover --from {}", first.directory)
-    return f"Next: on a control plane, `{recover}` puts the data in place and restarts everything; elsewhere, {start}"
-
-
-def _brief_text(output: RestoreOutput) -> str:
-    plan, result = output.plan, output.result
-    if result is None:
-        return _text(output)
-    places = ", ".join(f"{member.directory}/" for member in plan.members if member.directory)
-    sentence = f"Restored the {plan.source} to {places}: {counted(result.live_key_count, 'key')}, verified."
-    notes = [f"Note:\n{bullets(plan.notices)}"] if plan.notices else []
-    return "\n\n".join([paragraph(printable(sentence)), *notes, paragraph(next_steps(plan))])
-
-
-def _text(output: RestoreOutput) -> str:
-    plan, result, rolled = output.plan, output.result, output.roll_forward
-    compact = "none" if plan.compact_revision_after == NO_COMPACTION else plan.compact_revision_after
-    rows: list[tuple[str, object]] = [
-        ("Source", plan.source + (", SHA-256 verified" if plan.hash_checked else "")),
-        *([("Rolled forward", f"from revision {rolled.backup_revision}: {rolled.summary}")] if rolled else []),
-        ("Revision before", plan.revision_before),
-        ("Revision after", plan.revision_after),
-        ("Compact revision", compact),
-        ("Cluster id", plan.cluster_id),
-    ]
-    if result is not None:
-        rows += [
-            (
-                "Database",
-                f"{size_text(result.database_size)}, {result.record_count} records, {result.live_key_count} keys",
-            ),
-            ("HashKV", f"{result.hash} at revision {result.hash_revision}, compact revision {compact}"),
-        ]
-    heading = "Plan (nothing was changed)" if result is None else "Restored"
-    parts = [f"{heading}\n{pairs(rows, indent='  ')}"]
-    listed = [(member.name, member.id, ",".join(member.peer_urls), member.directory or "-") for member in plan.members]
-    parts.append(columns(("MEMBER", "ID", "PEER URLS", "DIRECTORY"), listed))
-    parts.append("Changed:\n" + bullets(plan.changes))
-    if notices := (*(rolled.notes if rolled else ()), *plan.notices):
-        parts.append("Note:\n" + bullets(notices))
-    if result is None:
-        parts.append("Steps:\n" + "\n".join(f"  {i}. {printable(step)}" for i, step in enumerate(plan.steps, start=1)))
-    else:
-        parts.append(
-            wrapped_lines(
-                "Verified: the whole new database was read back, and its structure, records and bytes are correct.\n"
-                "An etcd that runs now is not changed.\n"
-                f"{next_steps(plan)}, then compare with `etcdctl endpoint hashkv` (above; valid until the first write)."
-            )
-        )
-    return "\n\n".join(parts)
+    if (rolled := shown.roll_forward) is not None and not rolled.is_complete:
+        reporting.warn(f"later writes may be missing: {rolled.why}", ending=rolled.ending.value)
+    show(shown, _FORMATS.get(output, Format.TABLE), lambda: report_text(shown))

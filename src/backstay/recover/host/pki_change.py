@@ -1,0 +1,259 @@
+"""Computes the files with which a host belongs to the CAs of a backup again. Pure.
+
+The CAs and the key for tokens come from the backup. A certificate or a kubeconfig does too, if it still fits. But a backup has
+those of one host, as they were then. So any other one keeps its key and its names, and is signed anew by the saved CA.
+
+In Kubernetes, etcd keeps its own CA. No node depends on it, and the members go on trusting each other.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import contextlib
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.x509.oid import NameOID
+
+from backstay.backups.companions.paths import SERVICE_ACCOUNT_KEYS, has_cluster_keys
+from backstay.backups.companions.places import keys_of
+from backstay.cluster.certificates import generate
+from backstay.recover.sources.authority import CERTIFICATE, certificates_in
+
+Files = Mapping[str, bytes]
+"""Contents by their paths on the host."""
+
+_KEY = re.compile(rb"-----BEGIN [A-Z ]*KEY-----.+?-----END [A-Z ]*KEY-----", re.DOTALL)
+_EMBEDDED = re.compile(rb"""((?:certificate-authority|client-certificate)-data["']?:\s*["']?)([A-Za-z0-9+/=]+)""")
+_SERVER = re.compile(rb"""\bserver["']?:\s*["']?([^\s"',]+)""")
+_LEAST_VALIDITY = timedelta(days=30)
+"""A saved certificate that expires sooner is used only if no other one can be signed."""
+
+
+class PkiChange(NamedTuple):
+    """The new content of each file that changes. The CAs that are `left` stay, because not all their files could follow."""
+
+    files: Files
+    left: tuple[str, ...] = ()
+
+
+class _Authority(NamedTuple):
+    """A CA file whose `present` certificates have other keys than the `saved` one. `key` is the saved private key."""
+
+    path: str
+    present: Sequence[x509.Certificate]
+    saved: x509.Certificate
+    content: bytes
+    key: bytes
+
+
+class _CannotFollow(Exception):
+    """A file of the present CA has no counterpart for the saved one."""
+
+    def __init__(self, authority: _Authority) -> None:
+        self.authority = authority
+
+
+def change_to_saved(saved: Files, present: Files, now: datetime) -> PkiChange:
+    """What must change in the `present` files. A CA changes with all its certificates, or not at all."""
+    replaced = list(_replaced_authorities(saved, present))
+    wanted = [one.present for one in replaced if not is_internal(one.path, saved)]
+    authorities = [one for one in replaced if one.present in wanted]  # etcd may share the CA of the cluster
+    left = [one.path for one in authorities if one.saved.not_valid_after_utc <= now]
+    while True:
+        try:
+            changing = [one for one in authorities if one.path not in left]
+            files = {**_Signer(changing, saved, present, now).files(), **_token_keys(saved, present)}
+        except _CannotFollow as problem:
+            left += [one.path for one in authorities if one.present == problem.authority.present]
+            continue
+        return PkiChange({path: new for path, new in files.items() if new != present.get(path)}, tuple(left))
+
+
+def is_internal(path: str, saved: Iterable[str]) -> bool:
+    """Whether `path` is a file of the etcd of a Kubernetes cluster, whose backup has the `saved` paths."""
+    return "etcd" in path and has_cluster_keys(saved)
+
+
+def has_other_keys(saved: bytes, present: bytes) -> bool:
+    """Whether both have keys, and none in common. A renewed certificate keeps its key, and a bundle has both in a rotation."""
+    if not present or saved in present:
+        return False
+    old = _public_keys(saved)
+    return bool(old) and not any(key in old for key in _public_keys(present))
+
+
+def public_key_path(token_key: str) -> str:
+    """The file beside the key for tokens with which the API server verifies them."""
+    return token_key.removesuffix(".key") + ".pub"
+
+
+class _Signer:
+    """Moves the `present` files to these `authorities`."""
+
+    def __init__(self, authorities: Sequence[_Authority], saved: Files, present: Files, now: datetime) -> None:
+        self._authorities = authorities
+        self._saved = saved
+        self._present = present
+        self._now = now
+
+    def files(self) -> dict[str, bytes]:
+        """The new contents. Raises `_CannotFollow`."""
+        files: dict[str, bytes] = {}
+        for authority in self._authorities:
+            files |= self._of_authority(authority)
+        for path in self._present.keys() - files.keys():
+            files |= self._following(path)
+        return files
+
+    def _of_authority(self, authority: _Authority) -> Files:
+        files = {authority.path: authority.content}
+        for path in keys_of(authority.path):
+            if path in self._present:
+                if not authority.key:
+                    raise _CannotFollow(authority)
+                files[path] = authority.key
+        return files
+
+    def _following(self, path: str) -> Files:
+        """The new content of `path`, and of its key if that changes too. Empty if it has nothing of a replaced CA."""
+        content = self._present[path]
+        try:
+            signed = self._signed(content)
+        except _CannotFollow:
+            if saved := self._saved_instead(path, valid_until=self._now):
+                return saved
+            raise
+        if signed == content:
+            return {}
+        return self._saved_instead(path, valid_until=self._now + _LEAST_VALIDITY) or {path: signed}
+
+    def _signed(self, content: bytes) -> bytes:
+        def embedded(found: re.Match[bytes]) -> bytes:
+            pem = _decoded(found[2])
+            signed = CERTIFICATE.sub(self._signed_block, pem)
+            return found[0] if signed == pem else found[1] + base64.b64encode(signed)
+
+        return _EMBEDDED.sub(embedded, CERTIFICATE.sub(self._signed_block, content))
+
+    def _signed_block(self, found: re.Match[bytes]) -> bytes:
+        for certificate in certificates_in(found[0]):
+            for authority in self._authorities:
+                if any(certificate.public_key() == one.public_key() for one in authority.present):
+                    return authority.content.strip()
+                if any(generate.is_issued_by(certificate, one) for one in authority.present):
+                    return generate.certificate_pem(_sign_again(certificate, authority)).strip()
+        return found[0]
+
+    def _saved_instead(self, path: str, *, valid_until: datetime) -> Files:
+        """The saved file with its key, if it has the same purpose and all the names of the present one; else nothing."""
+        saved = self._saved.get(path, b"")
+        present = self._present[path]
+        old = _leaf_of(saved)
+        new = _leaf_of(present)
+        if old is None or new is None or old.not_valid_after_utc <= valid_until:
+            return {}
+        if not any(generate.is_issued_by(old, authority.saved) for authority in self._authorities):
+            return {}
+        if _common_names(old) != _common_names(new) or not _alternative_names(new) <= _alternative_names(old):
+            return {}
+        if _SERVER.findall(saved) != _SERVER.findall(present):
+            return {}
+        beside = [key for key in keys_of(path) if key in self._present and _is_key_of(self._present[key], new)]
+        if not all(_is_key_of(self._saved.get(key, b""), old) for key in beside):
+            return {}
+        has_own_key = _EMBEDDED.search(saved) is not None or _is_key_of(saved, old)
+        return {one: self._saved[one] for one in (path, *beside)} if beside or has_own_key else {}
+
+
+def _replaced_authorities(saved: Files, present: Files) -> Iterator[_Authority]:
+    for path in sorted(saved.keys() & present.keys()):
+        old = list(certificates_in(saved[path]))
+        new = list(certificates_in(present[path]))
+        if old and new and all(map(generate.is_authority, (*old, *new))) and has_other_keys(saved[path], present[path]):
+            key = next((content for content in saved.values() if _is_key_of(content, old[0])), b"")
+            yield _Authority(path=path, present=new, saved=old[0], content=saved[path], key=key)
+
+
+def _token_keys(saved: Files, present: Files) -> Files:
+    files = {}
+    for path in (path for path in saved.keys() & present.keys() if path.endswith(SERVICE_ACCOUNT_KEYS)):
+        public = public_key_path(path)
+        if not has_other_keys(saved[path], present[path] + present.get(public, b"")):
+            continue
+        if public not in present:
+            files[path] = saved[path]
+        elif public in saved:
+            files |= {path: saved[path], public: saved[public]}
+    return files
+
+
+def _sign_again(certificate: x509.Certificate, authority: _Authority) -> x509.Certificate:
+    if not authority.key:
+        raise _CannotFollow(authority)
+    builder = x509.CertificateBuilder(
+        issuer_name=authority.saved.subject,
+        subject_name=certificate.subject,
+        public_key=certificate.public_key(),
+        serial_number=x509.random_serial_number(),
+        not_valid_before=certificate.not_valid_before_utc,
+        not_valid_after=certificate.not_valid_after_utc,
+    )
+    for extension in certificate.extensions:
+        if not isinstance(extension.value, x509.AuthorityKeyIdentifier):
+            builder = builder.add_extension(extension.value, extension.critical)
+    with contextlib.suppress(x509.ExtensionNotFound):
+        identifier = authority.saved.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+        builder = builder.add_extension(
+            x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier), False
+        )
+    return builder.sign(generate.read_key(authority.key), hashes.SHA256())
+
+
+def _leaf_of(content: bytes) -> x509.Certificate | None:
+    """The first certificate in a file or a kubeconfig that is not a CA."""
+    pems = b"\n".join((content, *(_decoded(data) for _, data in _EMBEDDED.findall(content))))
+    return next((one for one in certificates_in(pems) if not generate.is_authority(one)), None)
+
+
+def _decoded(data: bytes) -> bytes:
+    try:
+        return base64.b64decode(data)
+    except binascii.Error:
+        return b""
+
+
+def _common_names(certificate: x509.Certificate) -> list[x509.NameAttribute[str | bytes]]:
+    """Groups do not count: the saved roles belong to the saved groups."""
+    return certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+
+
+def _alternative_names(certificate: x509.Certificate) -> set[x509.GeneralName]:
+    try:
+        return set(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
+    except x509.ExtensionNotFound:
+        return set()
+
+
+def _is_key_of(content: bytes, certificate: x509.Certificate) -> bool:
+    try:
+        return b"PRIVATE KEY" in content and generate.is_key_of(generate.read_key(content), certificate)
+    except (ValueError, UnsupportedAlgorithm):
+        return False
+
+
+def _public_keys(content: bytes) -> list[object]:
+    keys: list[object] = [certificate.public_key() for certificate in certificates_in(content)]
+    for pem in _KEY.findall(content):
+        with contextlib.suppress(ValueError, TypeError, UnsupportedAlgorithm):  # damaged, or with a password
+            if b"PRIVATE KEY" in pem:
+                keys.append(serialization.load_pem_private_key(pem, password=None).public_key())
+            else:
+                keys.append(serialization.load_pem_public_key(pem))
+    return keys

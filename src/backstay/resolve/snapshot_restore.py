@@ -1,0 +1,81 @@
+"""Restores a snapshot file into data directories: the job of `snapshot restore`, and of `restore` with a file or a folder."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.durable import LocalDisk
+from backstay.host.ownership import give_restored
+from backstay.runtime.malloc import keep_small_blocks
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target
+from backstay.snapshot.restore.directories import refuse_occupied_targets
+from backstay.snapshot.roll_forward.report import RollForward
+from backstay.telemetry import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreOutput:
+    """The output for JSON and YAML: the plan, and the result, which is null with --dry-run; and what --roll-forward adds."""
+
+    plan: RestorePlan
+    result: RestoreResult | None
+    roll_forward: RollForward | None = None
+
+
+def restore_directories(
+    source: Path,
+    cluster: NewCluster,
+    targets: tuple[Target, ...],
+    changes: Changes,
+    *,
+    parent: Path | None,
+    unpacking: Unpacking,
+    dry_run: bool,
+    progress: Progress,
+    skip_hash_check: bool = False,
+    log_of: Path | None = None,
+) -> RestoreOutput:
+    """Write the `targets`, all below `parent` if there is one. `log_of` is a data directory whose log continues `source`.
+
+    Raises `TARGET_EXISTS`, and the errors of opening, examining and writing.
+    """
+    refuse_occupied_targets(targets, parent)
+    keep_small_blocks()
+    unpacking = replace(unpacking, progress=progress)
+    with contextlib.ExitStack() as stack:
+        rolled = None
+        if log_of is None:
+            store = stack.enter_context(
+                snapshot_restore.open_source(source, skip_hash_check=skip_hash_check, unpacking=unpacking)
+            )
+        else:
+            from backstay.snapshot.roll_forward.source import open_rolled_source
+
+            rolled = stack.enter_context(
+                open_rolled_source(source, log_of, skip_hash_check=skip_hash_check, unpacking=unpacking)
+            )
+            store = rolled.store
+        digest = None
+        if not dry_run and not skip_hash_check and store.trailer is not None and not store.path.is_dir():
+            digest = stack.enter_context(snapshot_restore.SourceDigest(store))
+        facts = snapshot_restore.examine(store, skip_hash_check=skip_hash_check, progress=progress, digest=digest)
+        facts = rolled.described(facts) if rolled is not None else facts
+        plan = snapshot_restore.make_plan(facts, changes, cluster, targets)
+        result = None
+        if not dry_run:
+            result = snapshot_restore.restore(
+                store, plan, cluster, targets, disk=LocalDisk(), progress=progress, parent=parent, digest=digest
+            )
+            give_to_etcd(targets, parent)
+    return RestoreOutput(plan, result, rolled.report if rolled is not None else None)
+
+
+def give_to_etcd(targets: tuple[Target, ...], parent: Path | None) -> None:
+    """Give the restored directories to the user that etcd runs as."""
+    first = targets[0]
+    give_restored(first.directory, *((first.directory, first.wal_directory) if parent is None else (parent,)))
