@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import os
 import signal
 import subprocess
@@ -11,12 +12,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from backstay import errors
 from backstay.backups.archive import backlog
+from backstay.backups.archive.batch_writer import Tail
+from backstay.backups.archive.follower import Follower
 from backstay.backups.archive.watch import Watch
 from backstay.etcd import Client, ConnectionOptions, change_stream
 from backstay.etcd.connection_options import Credentials
@@ -130,7 +134,6 @@ def test_values_of_a_megabyte_and_a_large_deletion_stop_nothing(
         behind.client.kv.delete_range(b"/u/", range_end=b"/u0")
         behind.write(600)
         behind.hosts.timer()
-        behind.hosts.timer()  # a slow machine may need two
         behind.require_caught_up()
 
 
@@ -154,6 +157,27 @@ def test_catching_up_in_two_repositories_costs_etcd_no_more_than_a_snapshot(
         assert snapshots_in(caplog) == (other_mib == 0)
         assert behind.archived()[-7000:] == behind.in_etcd()[-7000:]
         assert "Paused" not in behind.hosts.must("status")
+
+
+def test_a_backlog_that_needs_several_readings_costs_one_snapshot(
+    newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    read_by("snapshot", monkeypatch)
+    caplog.set_level(logging.INFO, backlog.__name__)
+    follow = Follower._follow
+
+    def follow_until_deadline(follower: Follower, tail: Tail) -> None:
+        """The time of a reading is over as soon as it has got its first records."""
+        follow(follower, tail)
+        if tail.size > 3 << 20:
+            follower._clock = SimpleNamespace(monotonic=lambda: math.inf)  # type: ignore[assignment]
+
+    with started(newest_peer, tmp_path) as behind:
+        behind.write(1000, 10_000)
+        monkeypatch.setattr(Follower, "_follow", follow_until_deadline)
+        behind.hosts.timer()
+        behind.require_caught_up()
+        assert snapshots_in(caplog) == 1 and "Paused" not in behind.hosts.must("status")
 
 
 def test_without_room_for_a_snapshot_the_watches_read_the_backlog(
@@ -203,7 +227,7 @@ def test_a_compaction_of_the_backlog_is_a_gap_that_an_extra_backup_ends(
 
 def test_after_a_kill_the_next_run_continues_after_the_last_batch(etcd_peer: Peer, tmp_path: Path) -> None:
     with started(etcd_peer, tmp_path) as behind:
-        behind.write(3000, 10_000)
+        behind.write(3000, 15_000)
         command = [sys.executable, "-m", "backstay", "run", "--once"]
         with subprocess.Popen(command, env=os.environ | behind.hosts.environment(), stdout=subprocess.DEVNULL) as run:
             spool = behind.hosts.root / "cp1"

@@ -56,7 +56,8 @@ _log = logging.getLogger(__name__)
 EVERY_SECONDS = 90.0
 """The pause between two batches of a long run."""
 _READING_SECONDS = 15.0
-"""A longer backlog is left to the next run, because a backup may be waiting."""
+_MOST_READINGS = 4
+"""A longer backlog is left to the next run, because a backup may be waiting. The readings of a run share their snapshot."""
 _PATIENCE_SECONDS = 30.0
 _WAITING_SECONDS = 0.5
 _CLAIM_LASTS = timedelta(minutes=3)
@@ -88,6 +89,8 @@ class TimerArchive:
     """The repositories that have got new changes."""
     _ended: dict[str, HistoryEndsError] = field(default_factory=dict)
     """Why the archive cannot go on, by repository."""
+    _unfinished: set[str] = field(default_factory=set)
+    """The repositories whose backlog was too long for one reading."""
     _working: threading.Lock = field(default_factory=threading.Lock)
 
     @property
@@ -170,13 +173,21 @@ class TimerArchive:
         look = outcome(self._look)
         if isinstance(look, errors.BackstayError):
             return dict.fromkeys(before, look)
-        jobs = {
-            copy.name: partial(self._catch_up_in, copy, before[copy.name], look, prunes=prunes) for copy in self.copies
-        }
-        if not jobs:
+        if not self.copies:
             return {}
+        results: dict[str, ArchiveReport | errors.BackstayError] = dict(before)
+        copies = self.copies
         with self._snapshot.held():
-            return self.workers.work(jobs, _PATIENCE_SECONDS)
+            for _ in range(_MOST_READINGS):
+                self._unfinished.clear()
+                jobs = {
+                    copy.name: partial(self._catch_up_in, copy, report, look, prunes=prunes)
+                    for copy in copies
+                    if isinstance(report := results[copy.name], ArchiveReport)
+                }
+                results |= self.workers.work(jobs, _PATIENCE_SECONDS)
+                copies = [copy for copy in copies if copy.name in self._unfinished]
+        return results
 
     @cached_property
     def _snapshot(self) -> SharedSnapshot:
@@ -241,6 +252,8 @@ class TimerArchive:
             reason = str(status.problem or "etcd has more changes than one run can read")
             if status.revision == before.stuck_at:  # every later run would fail in the same way
                 raise HistoryEndsError(f"the changes after revision {status.revision} cannot be read: {reason}")
+            if status.problem is None:
+                self._unfinished.add(copy.name)
             return replace(report, paused=reason, stuck_at=status.revision)
         report = replace(report, stuck_at=0)
         if status.problem is not None or status.waiting:

@@ -44,7 +44,7 @@ _RENEWED_AFTER = 3600.0
 _RETRIES_BEFORE_RENEWAL = 30
 _ASKED_AGAIN_AFTER = 300.0
 """Seconds until the next attempt to open the repository, if one has failed."""
-_ONE_BATCH = Intervals(poll=0.02, batch=3600.0)
+_ONE_BATCH = Intervals(poll=0.02, batch=3600.0, batch_bytes=8 << 20)
 """For a follower that ends as soon as it has caught up."""
 
 

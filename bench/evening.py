@@ -1,0 +1,99 @@
+"""`kube lost` and the plan of `kube restore` after a day of changes: `python -m bench.evening [--nodes 100] [--days-ago 6]`.
+
+A namespace is deleted at the end of a busy day. The day's batches are written without etcd, which would need hours. Then etcd
+is restored from them, so that it continues the archive.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import sys
+import tempfile
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+
+from backstay.config.parser import load
+from backstay.etcd import Client, ConnectionOptions
+from backstay.resolve.deletions import note_deletions
+from backstay.resolve.recent_changes import save_recent_changes
+from backstay.resolve.repositories import Access
+from bench import surroundings
+from bench.busy_day import RUNS_A_DAY, BusyDay
+from bench.idle_run import Host
+from bench.measure import of_several
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.kubernetes.namespace_lives import Namespaces
+from tests.support.kubernetes.small_api_server import small_api_server
+
+
+def main(arguments: Sequence[str]) -> None:
+    """Print the table."""
+    parser = argparse.ArgumentParser(prog="python -m bench.evening", description=__doc__)
+    parser.add_argument("--nodes", type=int, default=100)
+    parser.add_argument("--days-ago", type=int, default=0, help="also measure after so many more days")
+    parser.add_argument("--runs", type=int, default=3, help="the table gives medians")
+    parser.add_argument("--directory", type=Path, help="leave the host and its repository there")
+    chosen = parser.parse_args(arguments)
+    day = BusyDay(chosen.nodes)
+    with tempfile.TemporaryDirectory() as scratch:
+        directory = chosen.directory or Path(scratch)
+        with EtcdProcess(peers.newest(), directory / "etcd") as etcd, Client(ConnectionOptions.of([etcd.endpoint])) as client:
+            cluster = Namespaces(client, lambda: datetime.now(UTC))
+            for key, value in day.preload:
+                client.kv.put(key, value or b"")
+            for name in ("default", "kube-system", "shop"):
+                cluster.create(name, 12, days_ago=30)
+            host = Host(directory / "host", etcd.endpoint)
+            print("| deleted | command | CPU s | private MiB |\n|---|---|---:|---:|")
+            cluster.delete("default")
+            _save(host, client)
+            _measure("in the morning", "default", host, etcd, chosen.runs)
+            _add_day(day, host, etcd, client)
+            cluster.delete("shop")
+            _save(host, client)
+            _measure("in the evening", "shop", host, etcd, chosen.runs)
+            for _ in range(chosen.days_ago):
+                host.measure("backup")
+                _add_day(day, host, etcd, client)
+            if chosen.days_ago:
+                _measure(f"{chosen.days_ago} days ago", "shop", host, etcd, chosen.runs)
+    print(f"\n{chosen.nodes} nodes; medians of {chosen.runs} runs; {surroundings.load()}.")
+
+
+def _add_day(day: BusyDay, host: Host, etcd: EtcdProcess, client: Client) -> None:
+    etcd.stop()
+    day.store_batches(host.environment, RUNS_A_DAY)
+    file = etcd.data_dir.with_name("evening.db")
+    host.measure("restore", "near", "--to", str(file), "--bump-revision", "0")
+    shutil.rmtree(etcd.data_dir)
+    member = ("--name", etcd.name, "--initial-advertise-peer-urls", etcd.peer_url)
+    members = ("--initial-cluster", f"{etcd.name}={etcd.peer_url}")
+    host.measure("snapshot", "restore", str(file), "--data-dir", str(etcd.data_dir), "--bump-revision", "0", *member, *members)
+    file.unlink()
+    etcd.start()
+    _save(host, client)
+
+
+def _save(host: Host, client: Client) -> None:
+    """Do what a run does with the changes. A whole run would see that etcd was restored, and make a backup."""
+    configuration = load(Path(host.environment["BACKSTAY_CONFIG"]))
+    access = Access.from_arguments((), host.environment).of(configuration)
+    (cluster,) = configuration.clusters.values()
+    assert not save_recent_changes(cluster, access, lambda: client.options)["near"].paused
+    note_deletions(cluster, access.state_directory, lambda: client.options)
+
+
+def _measure(when: str, namespace: str, host: Host, etcd: EtcdProcess, runs: int) -> None:
+    with small_api_server(etcd.endpoint, etcd.data_dir.with_name("kubeconfig")) as server:
+        for words in (("lost",), ("restore", "-n", namespace, "--dry-run")):
+            command = ("kube", *words, "--kubeconfig", str(server.kubeconfig))
+            measured = of_several([host.measure(*command) for _ in range(runs)])
+            figures = f"{measured.processor_seconds:.1f} | {measured.private_bytes >> 20}"
+            print(f"| {when} | `kube {words[0]}` | {figures} |", flush=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
