@@ -40,7 +40,10 @@ def main(arguments: Sequence[str]) -> None:
     day = BusyDay(chosen.nodes)
     with tempfile.TemporaryDirectory() as scratch:
         directory = chosen.directory or Path(scratch)
-        with EtcdProcess(peers.newest(), directory / "etcd") as etcd, Client(ConnectionOptions.of([etcd.endpoint])) as client:
+        with (
+            EtcdProcess(peers.newest(), directory / "etcd") as etcd,
+            Client(ConnectionOptions.of([etcd.endpoint])) as client,
+        ):
             cluster = Namespaces(client, lambda: datetime.now(UTC))
             for key, value in day.preload:
                 client.kv.put(key, value or b"")
@@ -67,11 +70,13 @@ def _add_day(day: BusyDay, host: Host, etcd: EtcdProcess, client: Client) -> Non
     etcd.stop()
     day.store_batches(host.environment, RUNS_A_DAY)
     file = etcd.data_dir.with_name("evening.db")
-    host.measure("restore", "near", "--to", str(file), "--bump-revision", "0")
+    host.measure("restore", "near", "--to", str(file))
     shutil.rmtree(etcd.data_dir)
     member = ("--name", etcd.name, "--initial-advertise-peer-urls", etcd.peer_url)
     members = ("--initial-cluster", f"{etcd.name}={etcd.peer_url}")
-    host.measure("snapshot", "restore", str(file), "--data-dir", str(etcd.data_dir), "--bump-revision", "0", *member, *members)
+    host.measure(
+        "snapshot", "restore", str(file), "--data-dir", str(etcd.data_dir), "--bump-revision", "0", *member, *members
+    )
     file.unlink()
     etcd.start()
     _save(host, client)
@@ -88,9 +93,9 @@ def _save(host: Host, client: Client) -> None:
 
 def _measure(when: str, namespace: str, host: Host, etcd: EtcdProcess, runs: int) -> None:
     with small_api_server(etcd.endpoint, etcd.data_dir.with_name("kubeconfig")) as server:
+        host.environment["KUBECONFIG"] = str(server.kubeconfig)
         for words in (("lost",), ("restore", "-n", namespace, "--dry-run")):
-            command = ("kube", *words, "--kubeconfig", str(server.kubeconfig))
-            measured = of_several([host.measure(*command) for _ in range(runs)])
+            measured = of_several([host.measure("kube", *words) for _ in range(runs)])
             figures = f"{measured.processor_seconds:.1f} | {measured.private_bytes >> 20}"
             print(f"| {when} | `kube {words[0]}` | {figures} |", flush=True)
 

@@ -16,6 +16,7 @@ mod inspection;
 pub mod journal;
 mod key_versions;
 mod kubernetes_update;
+mod last_changes;
 mod leaves;
 mod mmap_guard;
 mod notices;
@@ -57,6 +58,8 @@ mod _native {
     use super::key_versions::KeyVersions;
     #[pymodule_export]
     use super::kubernetes_update::recognise_update;
+    #[pymodule_export]
+    use super::last_changes::LastChanges;
     #[pymodule_export]
     use super::leaves::encode_record_leaves;
     #[pymodule_export]

@@ -4,6 +4,7 @@ pub mod classification;
 pub mod digests;
 pub mod external_sort;
 pub mod hash_kv;
+pub mod last_changes;
 pub mod merge;
 pub mod newest;
 pub mod record;

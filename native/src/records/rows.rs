@@ -119,10 +119,7 @@ impl RowReader {
     }
 
     fn set_head(&mut self) {
-        self.head.clear();
-        self.head.push(KEY_TAG);
-        put_number(&mut self.head, self.key.len() as u64);
-        self.head.extend_from_slice(&self.key);
+        key_head(&mut self.head, &self.key);
     }
 
     /// The current row. Call this after `advance`.
@@ -153,6 +150,14 @@ impl RowReader {
         }
         Err(Unusual)
     }
+}
+
+/// Sets `head` to the first bytes of the values of `key`.
+pub fn key_head(head: &mut Vec<u8>, key: &[u8]) {
+    head.clear();
+    head.push(KEY_TAG);
+    put_number(head, key.len() as u64);
+    head.extend_from_slice(key);
 }
 
 /// Writes rows into the content of one frame.

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import NamedTuple
 
 from backstay import errors
@@ -33,7 +33,8 @@ from backstay.kube.printers.label_selectors import LabelSelector
 from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
-from backstay.sources.selection import Selection
+from backstay.sources.repository.source import RepositorySource
+from backstay.sources.selection import Selection, seek_among
 from backstay.text.values import Revision
 
 NEAR, NEAR_WRITES = timedelta(minutes=1), 100
@@ -256,12 +257,33 @@ class Losses:
     def among(self, selection: Selection, first: Revision) -> Iterator[Loss]:
         """As `after`, for the keys of `selection`. It reads the newest part first, because most callers stop early."""
         last = self.objects.revision
+        if last - first > _PARTS[0]:
+            selection = self._with_endings(selection, first)
         for length in _PARTS:
             start = Revision(self.objects.revision - length)
             if start - first > 2 * length:  # otherwise the rest is not much longer
                 yield from self._between(selection, start, last)
                 last = start
         yield from self._between(selection, first, last)
+
+    def _with_endings(self, selection: Selection, first: Revision) -> Selection:
+        """`selection` without the keys that can have no loss after `first`. Most of a day's records only change a status.
+
+        A deletion that has begun is never taken back. So its key was deleted since, or is still Terminating.
+        """
+        source = self.objects.source
+        if self._has_edits or not isinstance(source, RepositorySource) or source.revision != self.objects.revision:
+            return selection
+        seek = selection.seek or (lambda key: key)
+        keys = source.deleted_keys(Revision(first + 1), seek)
+        keys.update(key for key, written in self._unfinished_endings.items() if written > first and seek(key) == key)
+        return replace(selection, seek=seek_among(keys))
+
+    @cached_property
+    def _unfinished_endings(self) -> dict[bytes, int]:
+        """The keys that are Terminating at the end or belong to Helm, each with the revision of its last write."""
+        items = self.objects.source.items(Selection(seek=self._seek_anywhere))
+        return {item.key: item.mod_revision for item in items if _is_helm_key(item.key) or self._is_terminating(item)}
 
     def _between(self, selection: Selection, first: Revision, last: Revision) -> Iterator[Loss]:
         source, _ = self.objects.source, self.objects.resources

@@ -11,12 +11,13 @@ With all of them, the database could be many times as large as the source ever w
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.repository.archive.batches import require_chain_content
+from backstay.repository.archive.last_changes import LastChanges, known_changes, last_changes
 from backstay.repository.archive.timeline import State
 from backstay.repository.archive.windows import Window, new_runs
 from backstay.repository.lineage.catalogue import facts_of
@@ -54,6 +55,8 @@ class MomentReader(PointReader):
         self._later: list[RunReader] | None = None
         self.granted = window.leases
         self._is_compacted = False
+        self._only_revision: int | None = None
+        """If it is set, this reader may lack any record that the state at this revision does not have."""
 
     @property
     def seconds(self) -> Mapping[int, int]:
@@ -80,7 +83,21 @@ class MomentReader(PointReader):
             self.facts, compact_revision=rule.compact_revision, keeps_tombstones=rule.keeps_tombstones
         )
         reader._is_compacted = True
+        if rule.compact_revision == revision:
+            reader._only_revision, reader._later = revision, None
         return reader
+
+    def for_state(self, revision: int, *, may_read: bool) -> PointReader:
+        changes = self._last_changes(revision) if may_read else known_changes(self._archived, revision)
+        if changes is None:
+            return self
+        reader = copy.copy(self)
+        reader._only_revision, reader._later = revision, None
+        return reader
+
+    def known_deletions(self, revision: int) -> tuple[Sequence[tuple[bytes, int]], Collection[str]]:
+        changes = self._last_changes(revision)
+        return ((), ()) if changes is None else (changes.deleted, frozenset(changes.batches))
 
     def entries(self) -> Iterator[BucketElement]:
         stored = super().entries()
@@ -103,9 +120,15 @@ class MomentReader(PointReader):
         """The runs with the records of the window, after their content was proven."""
         if self._later is None:
             window = self._archived
+            # This comes first, because it hashes the batches while it reads them.
+            changes = None if self._only_revision is None else self._last_changes(self._only_revision)
             require_chain_content(window.batches, self._repository.store.features().reads_at_once)
-            self._later = [batch.reader for batch in window.batches] if window.next is None else self._of_next(window)
+            later = [batch.reader for batch in window.batches] if window.next is None else self._of_next(window)
+            self._later = later if changes is None else [changes.run, *later[len(changes.batches) :]]
         return self._later
+
+    def _last_changes(self, revision: int) -> LastChanges | None:
+        return last_changes(self._archived, revision, self._repository.store.features().reads_at_once)
 
     def _of_next(self, window: Window) -> list[RunReader]:
         """The runs of the next backup that begin where the window does.

@@ -40,6 +40,7 @@ class PointView:
     def __init__(self, point: PointReader) -> None:
         self.point = point
         self._cache = FrameCache(_CACHE_BYTES + _CACHE_BYTES_PER_RUN * len(point.manifest.runs))
+        self._states: dict[int, PointView] = {}
 
     @property
     def revision(self) -> int:
@@ -59,7 +60,7 @@ class PointView:
         if at == self.revision and self.point.has_digest:  # the runs of a moment go on after this revision
             records = self._state(first, end, seek) if first or end or seek else self._whole(is_state=True)
             return (record for record in records if not record.tombstone)
-        return _newest_of_each(self.records(first, end, seek), at)
+        return _newest_of_each(self._for_state(at, may_read=True).records(first, end, seek), at)
 
     def records(
         self, first: bytes = b"", end: bytes = b"", seek: Seek | None = None, *, since: int = 0
@@ -79,7 +80,10 @@ class PointView:
 
     def deleted_keys(self, revisions: range, seek: Seek) -> Iterator[bytes]:
         """The key of each deletion at these `revisions`, in any order, without the keys that `seek` skips."""
-        for reader in (reader for reader in self._readers if reader.footer.end >= revisions.start):
+        deleted, covered = self.point.known_deletions(revisions.stop - 1)
+        readers = [one for one in self._readers if one.footer.end >= revisions.start and one.name not in covered]
+        yield from (key for key, last in deleted if last >= revisions.start and seek(key) == key)
+        for reader in readers:
             reader.authenticate()
             yield from _deleted_keys(reader, revisions, seek)
 
@@ -158,7 +162,7 @@ class PointView:
     def newest(self, key: bytes, at: int) -> StoredRecord | None:
         """The record of one key at revision `at`; None if the key did not exist."""
         found: StoredRecord | None = None
-        readers = self._chain if at == self.revision else self._readers
+        readers = self._chain if at == self.revision else self._for_state(at, may_read=False)._readers
         for reader in sorted(readers, key=lambda run_reader: run_reader.footer.end, reverse=True):
             footer = reader.footer
             if footer.start >= at or (found is not None and found.main > footer.end):
@@ -167,6 +171,18 @@ class PointView:
                 if record is not None and record.main <= at and (found is None or record[1:3] > found[1:3]):
                     found = record
         return self._if_alive(found)
+
+    def _for_state(self, at: int, *, may_read: bool) -> PointView:
+        """A view that has the state at `at`, and perhaps no other. After a day of changes, it has far fewer runs."""
+        if (view := self._states.get(at)) is not None:
+            return view
+        point = self.point.for_state(at, may_read=may_read)
+        if point is self.point:
+            return self
+        view = PointView(point)
+        view._cache = self._cache
+        self._states = {at: view}
+        return view
 
     def _state(self, first: bytes, end: bytes, seek: Seek | None) -> Iterator[StoredRecord]:
         records = merge.merged(self._within(reader, first, end, seek) for reader in self._chain)

@@ -6,7 +6,7 @@ callers write files under temporary names, and delete these files after an error
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby
 from operator import attrgetter
@@ -77,6 +77,14 @@ class PointReader:
     def to_restore(self, revision: int) -> PointReader:
         """The reader whose records belong into a restored `revision`. A backup has only history that its source still had."""
         return self
+
+    def for_state(self, revision: int, *, may_read: bool) -> PointReader:
+        """A reader that has the state at `revision` in fewer runs, or else this one. Making one `may_read` a whole archive."""
+        return self
+
+    def known_deletions(self, revision: int) -> tuple[Sequence[tuple[bytes, int]], Collection[str]]:
+        """The keys that some runs up to `revision` delete, each with its last deletion; and the names of these runs."""
+        return (), ()
 
     @contextmanager
     def watched(self, report: Callable[[int], None]) -> Iterator[None]:

@@ -151,6 +151,12 @@ class RunReader:
         contents = self._contents(is_hashed=self.checks_name)
         return ((content, frame.items) for frame, content in contents if not self._is_notes(frame))
 
+    def proven_frames(self) -> list[tuple[bytes, int]]:
+        """All `frames`, after the SHA-256 of the object was compared with its name. For a small run."""
+        frames = [(content, frame.items) for frame, content in self._contents() if not self._is_notes(frame)]
+        self._is_name_checked = True
+        return frames
+
     def entries(self) -> Iterator[BucketElement]:
         """All entries, in order."""
         for frame, content in self._contents():
@@ -374,6 +380,41 @@ class RunReader:
     def _check_count(self, frame: FrameIndex, count: int) -> None:
         if count != frame.items:
             raise damaged(self.name, "a frame has a different number of records than its index says")
+
+
+class MemoryRun(RunReader):
+    """Records that this process has taken from proven runs, to be read like a run. They have the revisions after `start`.
+
+    Each of the `frames` is in the form of `Rows.next_frame`.
+    """
+
+    def __init__(
+        self, name: str, lineage: str, start: int, end: int, frames: Sequence[tuple[bytes, int, int, int, bytes]]
+    ) -> None:
+        self.name = name
+        self._frame_contents = [content for content, *_ in frames]
+        index = tuple(
+            FrameIndex(number, 0, len(content), items, lowest, highest, first)
+            for number, (content, items, lowest, highest, first) in enumerate(frames)
+        )
+        self.footer = Footer(ObjectClass.STATE, lineage, start, end, sum(one.items for one in index), "", "", (), index)
+        self.size = sum(frame.unpacked for frame in index)
+        self.checks_name = False
+        self._has_notes = False
+        self._count = len(index)
+        self._keys_of_frames = {}
+
+    def authenticate(self) -> None:
+        """Does nothing: the runs were proven."""
+
+    def _contents(self, *, is_hashed: bool = True) -> Iterator[tuple[FrameIndex, bytes]]:
+        return zip(self.footer.frames, self._frame_contents, strict=True)
+
+    def _windows(self, start: int, stop: int) -> Iterator[_Window]:
+        yield _Window(start, stop, memoryview(b""))
+
+    def _unpacked(self, window: _Window, number: int) -> bytes:
+        return self._frame_contents[number]
 
 
 def missing(name: str, store: BlobStore) -> errors.BackstayError:

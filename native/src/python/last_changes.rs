@@ -1,0 +1,82 @@
+//! Python bindings for `records::last_changes`.
+
+use bytes::Bytes;
+use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
+use pyo3::types::{PyBytes, PyList};
+
+use super::buffers::copied;
+use crate::records::last_changes;
+use crate::records::rows::RowWriter;
+
+/// The frames of a run, and the deleted keys; see `LastChanges::finish`.
+type Finished<'py> = (Bound<'py, PyList>, Bound<'py, PyList>);
+
+/// Finds the last change of each key in the batches of an archive.
+#[pyclass]
+pub struct LastChanges {
+    changes: Option<last_changes::LastChanges>,
+}
+
+#[pymethods]
+impl LastChanges {
+    /// Gives up beyond about `limit` bytes.
+    #[new]
+    fn new(limit: usize) -> Self {
+        Self {
+            changes: Some(last_changes::LastChanges::new(limit)),
+        }
+    }
+
+    /// Takes all frames of a run with the revisions after `after` up to `end`, each with its number of records. Returns false
+    /// if the Python twin has to read the runs: something is unusual, or the limit is reached.
+    fn add_run(
+        &mut self,
+        py: Python<'_>,
+        frames: Vec<(PyBackedBytes, usize)>,
+        after: u64,
+        end: u64,
+    ) -> bool {
+        let frames: Vec<_> = frames
+            .into_iter()
+            .map(|(content, items)| (Bytes::from_owner(content), items))
+            .collect();
+        let is_added = self.changes.as_mut().is_some_and(|changes| {
+            py.detach(|| {
+                changes.begin_run();
+                frames.iter().all(|(content, items)| {
+                    changes.add(content.clone(), *items, after, end).is_ok()
+                })
+            })
+        });
+        if !is_added {
+            self.changes = None;
+        }
+        is_added
+    }
+
+    /// The last changes in the order of keys, as frames of about `size` bytes in the form of `Rows.next_frame`. Then each key
+    /// that was deleted, with the revision of its last deletion. Raises `MemoryError`.
+    fn finish<'py>(&mut self, py: Python<'py>, size: usize) -> PyResult<Finished<'py>> {
+        let all = self.changes.take().into_iter();
+        let mut changes: Vec<_> = all
+            .flat_map(last_changes::LastChanges::into_changes)
+            .collect();
+        changes.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        let (frames, deleted) = (PyList::empty(py), PyList::empty(py));
+        let mut frame = RowWriter::default();
+        let count = changes.len();
+        for (number, (key, change)) in changes.into_iter().enumerate() {
+            change.write(&key, &mut frame);
+            if change.deleted_at != 0 {
+                deleted.append((PyBytes::new(py, &key), change.deleted_at))?;
+            }
+            if frame.content().len() >= size || number + 1 == count {
+                let full = std::mem::take(&mut frame);
+                let (content, first) = (copied(py, full.content())?, PyBytes::new(py, &full.first));
+                frames.append((content, full.items, full.mains.0, full.mains.1, first))?;
+            }
+        }
+        Ok((frames, deleted))
+    }
+}

@@ -1,0 +1,95 @@
+"""The last change of each key in the first batches after a backup. That is all that a later state needs of them.
+
+A day has millions of records, but few keys. So each batch is read once, and hashed on the way. The result stands in for hundreds
+of batches, and also tells which keys they delete. If there is none, callers merge the batches.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from weakref import WeakKeyDictionary, WeakValueDictionary
+
+from backstay.blobs.wrappers.prefetch import ahead
+from backstay.durable.room import spare_memory
+from backstay.repository.archive.batches import Batch
+from backstay.repository.archive.windows import Window
+from backstay.repository.run.reader import MemoryRun, RunReader
+from backstay.runtime import native
+
+_LEAST_BYTES, _MOST_BYTES = 48 << 20, 256 << 20
+"""The keys with their last values may take the memory that can be spared, within these limits."""
+_FRAME_BYTES = 128 << 10
+_LEAST_READERS, _MOST_READERS = 2, 6
+"""So many threads read and unpack batches. Each keeps two of them in memory."""
+_LEFT_OUT = 8
+"""So many of the last batches are left out. Then the state just before a recent accident can use the same result."""
+_MOST_MERGED = 24
+"""Up to so many batches are merged one by one."""
+_MOST_KEPT = 2
+
+
+@dataclass(frozen=True, eq=False)
+class LastChanges:
+    """`run` has the last record of each key in the `batches`. `deleted` has the keys that they delete, with the last revision."""
+
+    batches: Sequence[str]
+    run: RunReader
+    deleted: Sequence[tuple[bytes, int]]
+
+
+_known: WeakKeyDictionary[RunReader, deque[LastChanges | None]] = WeakKeyDictionary()
+"""The last results for each opened chain, by its first batch. None is a reading that has given up."""
+_in_use: WeakValueDictionary[str, LastChanges] = WeakValueDictionary()
+"""The same results by their last batch, whose name has the hash of the whole chain. A command may open a repository twice."""
+
+
+def known_changes(window: Window, revision: int) -> LastChanges | None:
+    """An earlier result of `last_changes` that suits the state at `revision`. This reads nothing."""
+    newest_first = reversed(_up_to(window, revision)[-_MOST_MERGED - 1 :])
+    return next(filter(None, (_in_use.get(batch.reader.name) for batch in newest_first)), None)
+
+
+def last_changes(window: Window, revision: int, reads_at_once: int) -> LastChanges | None:
+    """Those of most batches of `window` up to `revision`. Raises `OBJECT_DAMAGED`, and the errors of the storage.
+
+    None for a few batches, without the Rust extension, if the keys need too much memory, or if a record is unusual. Only the name
+    of each batch is proven; the caller must prove the chain (`require_chain_content`).
+    """
+    batches = _up_to(window, revision)
+    if native.absent is not None or len(batches) <= _MOST_MERGED:
+        return None
+    results = _known.setdefault(batches[0].reader, deque(maxlen=_MOST_KEPT))
+    found = known_changes(window, revision)
+    if found is None and None not in results:
+        found = _read(batches[:-_LEFT_OUT], reads_at_once)
+    if found is not None:
+        _in_use[found.batches[-1]] = found
+    if found not in results:
+        results.append(found)
+    return found
+
+
+def _up_to(window: Window, revision: int) -> Sequence[Batch]:
+    """The batches that have no record after `revision`."""
+    return window.batches[: bisect_right(window.batches, revision, key=lambda batch: batch.notes.end)]
+
+
+def _read(batches: Sequence[Batch], reads_at_once: int) -> LastChanges | None:
+    changes = native.extension.LastChanges(min(max(spare_memory(), _LEAST_BYTES), _MOST_BYTES))
+    calls = (partial(_frames_of, batch) for batch in reversed(batches))
+    for call in ahead(calls, min(max(reads_at_once, _LEAST_READERS), _MOST_READERS)):
+        batch, frames = call()
+        if batch.reader.footer.vanished or not changes.add_run(frames, batch.notes.start, batch.notes.end):
+            return None
+    contents, deleted = changes.finish(_FRAME_BYTES)
+    first, last = batches[0].notes, batches[-1].notes
+    run = MemoryRun(f"the changes up to {batches[-1].reader.name}", first.lineage, first.start, last.end, contents)
+    return LastChanges([batch.reader.name for batch in batches], run, deleted)
+
+
+def _frames_of(batch: Batch) -> tuple[Batch, list[tuple[bytes, int]]]:
+    return batch, batch.reader.proven_frames()
