@@ -139,6 +139,7 @@ class Outage:
             "json",
         ]
         began = time.monotonic()
+        used = sum(os.times()[2:4])
         with subprocess.Popen(command, env=self._host.environment, stdin=PIPE, stdout=PIPE, stderr=PIPE) as process:
             if is_read:
                 _read_and_confirm(process)
@@ -150,7 +151,11 @@ class Outage:
         assert process.returncode == 0, problem
         report = json.loads(printed[printed.index(b"{") :])
         assert (report["proof"], report["keys"]) == ("quarantine", self._keys), report
-        print(f"seconds of the steps: {report['seconds']}", file=sys.stderr)
+        used = sum(os.times()[2:4]) - used
+        print(
+            f"seconds of the steps: {report['seconds']}; processor seconds of all that has ended: {used:.1f}",
+            file=sys.stderr,
+        )
         return seconds
 
     def _stop(self) -> None:
