@@ -22,6 +22,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.snapshot.contents",
     "backstay.snapshot.opened.data_directory",
     "backstay.snapshot.opened.store",
+    "backstay.snapshot.save.majority",
     "backstay.snapshot.save.verify",
     "backstay.snapshot.verify",
     "backstay.sources.live_access",
