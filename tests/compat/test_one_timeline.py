@@ -23,6 +23,7 @@ from backstay.resolve.connection_options import resolve
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import Sources
 from tests.support.backups.timer_hosts import Said, TimerHosts, timer_hosts
+from tests.support.commands.keyboard import Keyboard
 from tests.support.console.console_pages import follow
 from tests.support.console.console_server import served
 from tests.support.etcd.etcd_process import EtcdProcess
@@ -214,7 +215,7 @@ def test_a_question_saves_the_last_minutes_by_catching_up_and_advises_no_backup(
     story.cluster.remove("configmaps/shop/menu")
     backups = story.backups()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("click.confirm", lambda *_, **__: (_ for _ in ()).throw(KeyboardInterrupt))
+        patch.setattr("sys.stdin", Keyboard("n\n"))
         said = story.hosts.type(*question.split())
     assert "backstay backup" not in said.err and "snapshot save" not in said.err
     story.cluster.compact()

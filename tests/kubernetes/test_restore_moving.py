@@ -275,7 +275,7 @@ def test_one_command_and_one_answer_bring_back_all_that_is_saved(app: Applicatio
     cause(app, accident, is_late=noticed == "late")
     service = app.uid(SERVICE) if noticed == "late" else ""
 
-    screen = on_terminal(app, "--wait", "90s")
+    screen = on_terminal(app, "--wait", "30s")
     assert (screen.status, contents(app)) == (0, before) and "Error" not in screen.text, screen.text
     assert app.cluster.find(role) and service in ("", app.uid(SERVICE)), screen.text
     app.cluster.controllers.operator_runs = True

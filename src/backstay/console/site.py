@@ -171,7 +171,8 @@ class Site:
         dataset.chosen_at = self.clock.monotonic()
         if copies is not None and copies.best.name != dataset.source:
             _remember_elsewhere(dataset, dataset.source, dataset.backups)  # open pages still point to them
-            dataset.source, dataset.read_at = copies.best.name, float("-inf")
+            dataset.source = copies.best.name
+            dataset.read_at = float("-inf")
 
     def _read_other_copy(self, dataset: Dataset, name: str) -> None:
         with self.repository(replace(dataset, source=name)) as repository:

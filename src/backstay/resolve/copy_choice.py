@@ -75,7 +75,8 @@ class SavedCopy:
         """Whether a key would open a later state here than `other` has."""
         if self.locked_until is None:
             return False
-        return other.time is None or self.locked_until > other.time + _ONE_RUN
+        known = other.time or other.locked_until
+        return known is None or self.locked_until > known + _ONE_RUN
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -200,7 +201,8 @@ def _with_state(copy: SavedCopy, timeline: Timeline, state: State) -> SavedCopy:
         return copy
     points = [point for point in timeline.points if point.time <= state.point.time][-_MOST_COMPARED:]
     histories = Timeline(repository, points).histories
-    history, abandoned = set[Snapshot](), set[Snapshot]()
+    history: set[Snapshot] = set()
+    abandoned: set[Snapshot] = set()
     for point in points:
         if (snapshot := _snapshot(repository, point)) is not None:
             (history if histories[point.id] == histories.get(state.point.id) else abandoned).add(snapshot)

@@ -170,7 +170,8 @@ class Sources:
             ):
                 yield opened
             return
-        from backstay.resolve.breaks import warn_if_extra, warn_of_breaks
+        from backstay.repository.archive.timeline import State
+        from backstay.resolve.breaks import warn_if_extra, warn_of_breaks, warn_of_deletions
         from backstay.sources.repository import open_point
 
         location, point, access = found
@@ -193,6 +194,7 @@ class Sources:
             if at in ("", "latest"):
                 warn_of_breaks(repository, access, self.cluster, reporter)
                 warn_if_extra(repository, looked_into.point.manifest, access, reporter)
+                warn_of_deletions(repository, State(looked_into.point.manifest), access, reporter)
             yield looked_into
 
 

@@ -198,7 +198,8 @@ class RestoreJob:
 
     def _widen(self, plan: Plan) -> SelectionRestore | None:
         """Record in `plan` what else the accident has taken, and make its printed commands cover that too."""
-        plan.outside, plan.whole_command = [], ""
+        plan.outside = []
+        plan.whole_command = ""
         accident = self.choice.whole_accident
         if accident is None or not may_widen(self._request):
             return None
@@ -218,7 +219,8 @@ class RestoreJob:
             return None
         if not (beyond := steps_beyond(plan, whole)) or not covers(whole, plan):
             return None
-        plan.outside, plan.whole_command = beyond, whole.next_command or restore.same_command
+        plan.outside = beyond
+        plan.whole_command = whole.next_command or restore.same_command
         if plan.next_command:
             plan.next_command = plan.whole_command
         if plan.other_losses is not None:

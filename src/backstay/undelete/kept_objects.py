@@ -110,7 +110,7 @@ class KeptObjects:
         self._ranges.append((facts.revision if point.is_state_only else facts.compact_revision, facts.revision))
         with self._opened(repository, State(point)) as objects:
             yield from self._new_in(objects)
-        for window in timeline.after(point) if timeline.has_archive else ():
+        for window in timeline.after(point):
             if window.problem is not None:
                 self._problem = window.problem.what
             if window.last_noted is not None:

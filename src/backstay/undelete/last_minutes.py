@@ -49,7 +49,8 @@ class LastMinutes:
             named = self._access.named
             cluster = configured_cluster(named, kube.sources.cluster)
             if named and cluster and named.entry in cluster.repositories and _has_archive(cluster):
-                self._archived, self._copy = cluster, named.entry.name
+                self._archived = cluster
+                self._copy = named.entry.name
 
     def catch_up(self, present: Present) -> bool:
         """Let the archive catch up, if there is one. Returns whether the source has all that etcd has."""

@@ -77,7 +77,8 @@ class SelectionRestore:
 
     def new_restore(self) -> Restore:
         """A restore that has not looked at the cluster yet."""
-        request, choice = self.request, self.state.choice
+        request = self.request
+        choice = self.state.choice
         return Restore(
             self._api,
             self.objects,

@@ -53,7 +53,7 @@ class ChosenState:
     whole_accident: LostObjects | None = None
     """What the accident after this state has deleted in any scope; None if no history tells that."""
     reach: Reach | None = None
-    """Of the accident after this state; None if no search has led to this state."""
+    """Of the accident after this state; None if no search has found one."""
     period: str = ""
     """What the search has read, as a sentence."""
 
@@ -195,9 +195,12 @@ class StateFinder:
             ):
                 return choose(search)
 
+        copies = copies_of(self._source, self.kube.sources)
+        if self._copy_options:  # a copy of a namespace undoes no old deletion that only another repository knows
+            copies = copies[:1]
         try:
             with self._history(present) as history:
-                answer = search_copies(copies_of(self._source, self.kube.sources), search_in)
+                answer = search_copies(copies, search_in)
         except errors.BackstayError:
             if last_minutes.why_unsaved:
                 last_minutes.warn_of_expiry()
@@ -214,9 +217,7 @@ class StateFinder:
 
     def _with_accident(self, answer: CopyAnswer, state: WholeState) -> ChosenState:
         choice = answer.choice
-        reach = None
-        if state.at == choice.likely.at:
-            reach = Reach() if choice.accident is None else choice.accident.reach
+        reach = choice.accident.reach if choice.accident is not None and state.at == choice.likely.at else None
         since = choice.read_since or state.time or state.backup_time
         period = f"read from {moment_text(since, self._caller.clock.now())} UTC up to now"
         return replace(self._use(answer.copy, state), whole_accident=state.whole_accident, reach=reach, period=period)
@@ -225,7 +226,8 @@ class StateFinder:
         reporting = self._caller.reporter
         now = self._caller.clock.now()
         backup = state.file or copy.source
-        source, sources = backup, replace(copy.sources, at=state.at)
+        source = backup
+        sources = replace(copy.sources, at=state.at)
         if self._is_folder:
             source, sources = state.recent_source or backup, replace(sources, cluster="")
         if state.at:

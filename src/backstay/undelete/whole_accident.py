@@ -30,8 +30,11 @@ def widened(
     request: RestoreRequest, plan: Plan, outside: Sequence[KubernetesObject], replaceable: Sequence[Identity]
 ) -> RestoreRequest:
     """`request` with the objects `outside` of it. It has no -n, so each permission names exactly what `plan` has used it for."""
-    names = [full_name_of(step.identity) for step in plan.steps if _is_still_wanted(step)]
-    if names and request.namespace is not None and not (request.words or request.selector):
+    unfinished = _open_steps(plan)
+    # A name would make the restore write what it leaves to a controller. Needed objects come along without one.
+    own = (step for step in unfinished if not step.is_dependency and (step.creator is Creator.NOBODY or step.is_named))
+    names = [full_name_of(step.identity) for step in own]
+    if unfinished and request.namespace is not None and not (request.words or request.selector):
         beyond = (step for step in plan.steps if step.is_named and step.identity.namespace != request.namespace)
         names = [f"namespaces/{request.namespace}", *(full_name_of(step.identity) for step in beyond)]
     overwritten = [full_name_of(step.identity) for step in plan.of(Action.OVERWRITE) if not step.is_done]
@@ -59,10 +62,10 @@ def steps_beyond(named: Plan, whole: Plan) -> list[Step]:
 
 
 def covers(whole: Plan, named: Plan) -> bool:
-    """Whether `whole` has the same version of all that `named` creates. Its earlier state may lack one, and lose it for good."""
+    """Whether `whole` has the same version of all that `named` has still to do. Its earlier state may lack the last one."""
     planned = {step.reference: step for step in whole.steps}
-    for step in named.of(Action.CREATE):
-        if step.creator is not Creator.NOBODY or step.is_done:
+    for step in _open_steps(named):
+        if step.creator is not Creator.NOBODY:
             continue
         other = planned.get(step.reference)
         if other is None or drift(step.identity, other.stored, step.stored, ExportContext()):
@@ -70,7 +73,13 @@ def covers(whole: Plan, named: Plan) -> bool:
     return True
 
 
-def _is_still_wanted(step: Step) -> bool:
-    """A name would make the restore write what it leaves to a controller. Needed objects come along without one."""
-    is_open = step.action not in (Action.KEEP, Action.LEAVE) and not step.is_done
-    return is_open and not step.is_dependency and (step.creator is Creator.NOBODY or step.is_named)
+def _open_steps(plan: Plan) -> list[Step]:
+    """The objects that are not back: those to write, the conflicts, and those that something holds up."""
+    in_the_way = {obstacle.reference for obstacle in plan.obstacles if not obstacle.is_gone}
+    return [
+        step
+        for step in plan.steps
+        if step.problem
+        or step.reference in in_the_way
+        or (step.action not in (Action.KEEP, Action.LEAVE) and not step.is_done)
+    ]

@@ -13,6 +13,7 @@ from backstay.kube.finalizers import cleanup_finalizers, pending_deletion
 from backstay.kube.history.accidents import Reach
 from backstay.kube.restore.obstacles import hold_outgrown_claims, requested_size
 from backstay.kube.restore.overwrites import mark_later_work, offered_overwrites
+from backstay.kube.restore.schedule import Schedule, Task
 from backstay.kube.restore.service_addresses import with_assigned_addresses
 from backstay.kube.restore.steps import Action, Obstacle, ObstacleKind, Plan, Step
 from backstay.kube.values import Identity
@@ -101,6 +102,15 @@ def test_an_outgrown_claim_is_replaced_only_with_its_statefulset(
     other.is_allowed = statefulset == "goes"
     hold_outgrown_claims([claim] if statefulset == "stays" else [claim, other])
     assert (claim.is_allowed, claim.is_offered) == (is_allowed, is_offered)
+
+
+@pytest.mark.parametrize("action", [Action.CREATE, Action.OVERWRITE])
+def test_a_custom_object_waits_for_the_cluster_wide_one_that_it_names(action: Action) -> None:
+    order = Step(Identity("example.com", "v1", "orders", "Order", "shop", "db"), action)
+    order.stored = {"spec": {"resourceRef": {"name": "db-1"}}}
+    database = Step(Identity("example.com", "v1", "xdatabases", "XDatabase", "", "db-1"), Action.CREATE)
+    schedule = Schedule([order, database])
+    assert schedule.batches == [[Task(database)], [Task(order)]] and schedule.blockers(Task(order)) == [database]
 
 
 def test_an_attacher_is_not_said_to_delete_anything() -> None:

@@ -44,6 +44,7 @@ AFTER_RESTORE = replace(
         pytest.param(saved("near", 150, 5), locked("far", 5), "near", False, id="the same one is locked"),
         pytest.param(locked("near", 5), saved("far", 150, 0), "near", False, id="the first is newer and locked"),
         pytest.param(locked("near", 0), saved("far", 200, 5), "far", False, id="the first is older and locked"),
+        pytest.param(locked("near", 5), locked("far", 5), "near", False, id="all are locked"),
     ],
 )
 def test_the_newest_state_counts(near: SavedCopy, far: SavedCopy, best: str, is_doubtful: bool) -> None:

@@ -150,6 +150,13 @@ def test_an_option_that_acts_on_unseen_objects_keeps_its_selection(option: dict[
     assert not may_widen(request(**option))
 
 
+def test_an_object_whose_deletion_hangs_stays_in_the_selection() -> None:
+    held = step("held", Action.LEAVE)
+    held.problem = "the old one is still being deleted"
+    assert "namespaces/shop" in widened(request(), Plan([held]), OUTSIDE, []).words
+    assert not covers(Plan([step("other", Action.CREATE)]), Plan([held]))
+
+
 def test_the_whole_is_offered_only_if_it_has_the_last_version_of_each_selected_object() -> None:
     named = Plan([step("lost", Action.CREATE, "last")])
     outside = step("other", Action.CREATE)

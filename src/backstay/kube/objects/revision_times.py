@@ -105,7 +105,9 @@ class _Tick(NamedTuple):
 
 def _clocks(objects: Objects, name: str) -> Iterator[Iterator[_Tick]]:
     resource = objects.layout.resources.find(name)
-    for selection in objects.selections(Choice(resource)) if resource is not None else ():
+    if resource is None:
+        return
+    for selection in objects.selections(Choice(resource)):
         yield _ticks(objects.source.records(selection), remembers=name == _LEASES)
 
 

@@ -52,6 +52,7 @@ class Schedule:
             self._follow_needs(step)
         for step in steps:  # second, so that a need wins if both orders are impossible
             self._precede_owners(step)
+        self._follow_names(steps)
         self.batches = list(self._batches())
 
     def blockers(self, task: Task) -> Sequence[Step]:
@@ -78,17 +79,33 @@ class Schedule:
                 self._after.setdefault(link, set()).update((Task(step), Task(owner)))
                 self._blockers.setdefault(link, []).append(owner)
 
-    def _order(self, first: Step, second: Task, *, blocks: bool) -> None:
-        """Put `first` before `second`, unless that would close a circle."""
+    def _follow_names(self, steps: Sequence[Step]) -> None:
+        """A custom object comes after the cluster-wide ones that its spec names. Else its operator creates empty ones."""
+        custom = [step for step in steps if not is_of_kubernetes(step.identity.group)]
+        cluster_wide: dict[str, list[Step]] = {}
+        for step in custom:
+            if not step.identity.namespace and step.may_be_created:
+                cluster_wide.setdefault(step.identity.name, []).append(step)
+        for step in custom:
+            if not cluster_wide or not step.identity.namespace:
+                continue
+            for name in set(_strings(step.stored.get("spec"))) & cluster_wide.keys():
+                for named in cluster_wide[name]:
+                    if self._order(named, Task(step), blocks=False):
+                        self._blockers.setdefault(Task(step), []).append(named)
+
+    def _order(self, first: Step, second: Task, *, blocks: bool) -> bool:
+        """Put `first` before `second`. Returns False if that would close a circle."""
         seen, waiting = set[Task](), [Task(first)]
         while waiting:
             if (task := waiting.pop()) == second:
-                return
+                return False
             waiting += self._after[task] - seen
             seen |= self._after[task]
         self._after[second].add(Task(first))
         if blocks and first.may_be_created and second.step.may_be_created:
             self._blockers.setdefault(second, []).append(first)
+        return True
 
     def _batches(self) -> Iterator[list[Task]]:
         """Kahn's algorithm. Of the tasks that are ready, those with the lowest priority number come first."""
@@ -150,6 +167,16 @@ def _depends_on(step: Step, used: Step) -> bool:
     if obstacles == [ObstacleKind.FIXED_FIELD, ObstacleKind.NEW_CLAIM]:
         return False
     return (step.identity.kind, used.identity.kind) in (("StatefulSet", _CLAIM), ("Pod", "ServiceAccount"))
+
+
+def _strings(value: object) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict):
+        yield from _strings(list(value.values()))
+    elif isinstance(value, list):
+        for element in value:
+            yield from _strings(element)
 
 
 def _is_token(step: Step) -> bool:

@@ -81,7 +81,8 @@ def _by_field(obj: JsonObject) -> dict[str, set[str]]:
 def with_assigned_addresses(stored: JsonObject, living: JsonObject) -> JsonObject:
     """The Service `stored` with the addresses of `living`, where nobody has asked for the old ones. Clients use the new ones."""
     requested = requested_addresses(stored)
-    spec, present = dict(mapping(stored, "spec")), mapping(living, "spec")
+    spec = dict(mapping(stored, "spec"))
+    present = mapping(living, "spec")
     are_assigned = not {spec.get("clusterIP"), present.get("clusterIP")} & {None, "", "None"}
     if are_assigned and requested.isdisjoint(("clusterIP", "clusterIPs")):
         spec |= {name: present[name] for name in ("clusterIP", "clusterIPs") if name in spec and name in present}

@@ -117,7 +117,8 @@ def _way_back(call: Call, read: _Read) -> str:
 
     if (found := version_to_restore(read.versions)) is None or found.revision not in read.states:
         return ""
-    name, namespace = name_of(found.object.identity), found.object.identity.namespace
+    name = name_of(found.object.identity)
+    namespace = found.object.identity.namespace
     restore = caller_of(call).restore_command(*read.states[found.revision], needs_etcd=True)
     overwrite = options("--overwrite", [] if found.is_deleted else [name])
     command = fragment("{} {}{}{}", restore, name, options("-n", [namespace] if namespace else []), overwrite)

@@ -28,14 +28,15 @@ _WORDS = {
 }
 
 
-def ask_person(shown: Plan, *, has_smaller_plan: bool, place: str | None) -> Answer:
-    """Ask about the plan that was `shown`. `place` is the selected namespace. The end of the input means nothing."""
+def ask_person(shown: Plan, named: Plan, place: str | None) -> Answer:
+    """Ask about the plan that was `shown`, and the `named` part of it. `place` is the selected namespace."""
     try:
-        if not has_smaller_plan:
+        if shown is named or not named.changes_cluster:
             click.confirm(wrapped_lines(question(shown)), abort=True, err=True)
             return Answer.ALL
         where = printable(f" in {place}" if place else " of your selection")
-        text = " ".join([*cautions(shown), f"Restore [a]ll of this, only what is [m]issing{where}, or [N]othing?"])
+        part = "your co[m]mand asks for" if named.replaced else f"is [m]issing{where}"
+        text = " ".join([*cautions(shown), f"Restore [a]ll of this, only what {part}, or [N]othing?"])
         while True:
             typed = click.prompt(wrapped_lines(text), default="", show_default=False, prompt_suffix=" ", err=True)
             if (answer := _WORDS.get(typed.strip().lower())) is not None:

@@ -71,7 +71,7 @@ class Screens:
         if not job.has_person:
             self._call.confirm(wrapped_lines(report.question(shown)))
             return named
-        answer = ask_person(shown, has_smaller_plan=shown is not named and named.changes_cluster, place=job.namespace)
+        answer = ask_person(shown, named, job.namespace)
         if answer is Answer.NOTHING:
             click.echo("Nothing was changed.", err=True)
             return None
