@@ -34,6 +34,9 @@ from tests.support.kubernetes import small_cluster
 from tests.support.kubernetes.namespace_lives import Namespaces
 from tests.support.kubernetes.small_api_server import SmallApiServer
 from tests.support.kubernetes.small_cluster import made
+from tests.support.referee.hearing import Referee
+from tests.support.referee.timer_stage import TimerStage
+from tests.support.referee.truth import Period, Speaker, Truth
 
 etcd = small_cluster.etcd
 server = small_cluster.server
@@ -242,6 +245,11 @@ def test_nothing_found_names_what_was_read(story: Story, line: str) -> None:
     assert re.search(r"read (from|only the backup of) \d+ \w+ \d\d:\d\d UTC", story.hosts.type(*line.split()).err)
 
 
+def test_the_text_is_enough_for_a_search(story: Story) -> None:
+    story.set_up()
+    assert "menu" in story.hosts.must("kube", "search", "night")
+
+
 def test_the_history_of_an_object_ends_with_the_way_back(story: Story) -> None:
     story.set_up()
     story.write("menu", "today")
@@ -267,3 +275,25 @@ def test_a_restore_names_the_deletions_before_its_state_until_they_are_back(
     story.tick()
     said = story.hosts.type("restore", "--to", "b.db")
     assert (said.status, "lack" in said.err) == (0, False), said
+
+
+def test_the_referee_is_content_with_a_deleted_namespace_that_only_the_second_copy_knows(story: Story) -> None:
+    story.set_up()
+    hosts = story.hosts
+    referee = Referee(TimerStage(hosts))
+    speakers = (Speaker.STATUS, Speaker.LOST, Speaker.CONSOLE)
+    story.tick()
+    with story.without("near"):
+        story.cluster.put(made("Secret", "today", namespace="pay"))
+        deleted = hosts.now()
+        story.cluster.delete("pay")
+        story.tick()
+    truth = Truth(hosts=story.names, deleted={"pay": Period(deleted, hosts.now())})
+    referee.hear(truth, speakers=speakers, runs_timer=False)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("sys.stdin", Keyboard("y\n"))
+        said = hosts.type("kube", "restore", "-n", "pay", "--wait", "0s")
+    assert said.status == 0 and story.cluster.has("secrets/pay/today"), said
+    referee.check_job("kube restore -n pay", said.out + said.err)
+    story.tick()
+    referee.hear(Truth(hosts=story.names, deleted={}), speakers=speakers, runs_timer=False)

@@ -43,6 +43,7 @@ from tests.support.kubernetes.moving_cluster import (
     moving_cluster,
 )
 from tests.support.kubernetes.operator_cluster import made, selecting, wait_for
+from tests.support.referee.advice import error_in
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -276,7 +277,7 @@ def test_one_command_and_one_answer_bring_back_all_that_is_saved(app: Applicatio
     service = app.uid(SERVICE) if noticed == "late" else ""
 
     screen = on_terminal(app, "--wait", "30s")
-    assert (screen.status, contents(app)) == (0, before) and "Error" not in screen.text, screen.text
+    assert (screen.status, contents(app)) == (0, before) and not error_in(screen.text), screen.text
     assert app.cluster.find(role) and service in ("", app.uid(SERVICE)), screen.text
     app.cluster.controllers.operator_runs = True
     app.wait_until_running()

@@ -55,6 +55,15 @@ def test_an_overwrite_is_offered_for_the_accident_and_not_for_later_work(
     assert offered_overwrites(plan, knows_accident=reach is not None) == [conflict] * is_offered
 
 
+@pytest.mark.parametrize("is_named", [False, True])
+def test_of_an_upgraded_helm_release_only_a_named_object_is_offered(is_named: bool) -> None:
+    marks = {"meta.helm.sh/release-name": "app", "meta.helm.sh/release-namespace": "shop"}
+    conflict = Step(APP, Action.CONFLICT, stored={"metadata": {"uid": "old", "annotations": marks}}, is_named=is_named)
+    conflict.living = living("old", "12:00")
+    plan = Plan([conflict], helm_advice=["roll it back"])
+    assert offered_overwrites(plan, knows_accident=True) == [conflict] * is_named
+
+
 def service(address: str, node_port: int, *requested: str) -> Json:
     owned: Json = {"f:type": {}, **{f"f:{name}": {} for name in requested}}
     if "nodePort" in requested:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from backstay.kube.helm import release_of
 from backstay.kube.history.accidents import Reach
 from backstay.kube.history.edits import is_edited_since_creation
 from backstay.kube.restore.conflicts import is_recreation
@@ -30,6 +31,8 @@ def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
     """
     in_the_way = {obstacle.reference for obstacle in plan.obstacles}
     conflicts = [step for step in plan.steps if step.reference not in in_the_way and may_be_overwritten(step)]
+    if plan.helm_advice:  # only a named object may leave its release
+        conflicts = [step for step in conflicts if step.is_named or not release_of(step.stored)]
     replacements = [step for step in conflicts if is_recreation(step.stored, step.living or {})]
     has_losses = bool(replacements or plan.obstacles) or any(step.was_missing for step in plan.attempted)
     offers_edits = knows_accident or not has_losses

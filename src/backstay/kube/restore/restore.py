@@ -187,8 +187,8 @@ class Restore:
         return self._remedies.replacing(plan, self.offered_overwrites(plan))
 
     def offered_overwrites(self, plan: Plan) -> list[Step]:
-        """Another cluster has its own objects, a Helm release goes back as a whole, and an overwrite would apply patches."""
-        if self._is_other_cluster or plan.helm_advice or self._wanted.patches or self._wanted.copied_from:
+        """Another cluster has its own objects, and an overwrite would apply patches."""
+        if self._is_other_cluster or self._wanted.patches or self._wanted.copied_from:
             return []
         return offered_overwrites(plan, knows_accident=self._reach is not None)
 
