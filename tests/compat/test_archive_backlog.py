@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -191,6 +192,34 @@ def test_without_room_for_a_snapshot_the_watches_read_the_backlog(
         monkeypatch.setattr(backlog, "_saved", refuse)
         behind.hosts.timer()
         behind.require_caught_up()
+
+
+def test_a_snapshot_that_is_too_slow_for_one_reading_is_not_tried_again(
+    newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    follow = Follower._follow
+    is_abandoned = threading.Event()
+    attempts: list[object] = []
+
+    def save_slowly(*arguments: object) -> None:
+        attempts.append(arguments)
+        is_abandoned.wait(60)
+        raise errors.STREAM_BROKEN.error("the client is closed")
+
+    def follow_until_deadline(follower: Follower, tail: Tail) -> None:
+        follow(follower, tail)
+        if attempts and not is_abandoned.is_set():
+            follower._clock = SimpleNamespace(monotonic=lambda: math.inf)  # type: ignore[assignment]
+            is_abandoned.set()
+            assert wait_until(lambda: follower._members._snapshot._avoided_until, SystemClock(), timeout=60)
+
+    with started(newest_peer, tmp_path) as behind:
+        behind.write(2200)
+        monkeypatch.setattr(backlog, "_saved", save_slowly)
+        monkeypatch.setattr(Follower, "_follow", follow_until_deadline)
+        behind.hosts.timer()
+        behind.require_caught_up()
+        assert len(attempts) == 1
 
 
 @pytest.mark.parametrize("offset", [-1, 0, 1])

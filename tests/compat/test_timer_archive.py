@@ -7,6 +7,7 @@ import re
 import shutil
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,9 +16,14 @@ import pytest
 from backstay import errors
 from backstay.backups.agent import timer_archive
 from backstay.daemon.agent_run import AgentRun
+from backstay.doctor.repairs.steps import Compact, Machine
+from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
+from backstay.host import LocalHost
+from backstay.resolve.recent_changes import save_before_compaction
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
+from backstay.telemetry import SilentReporter
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
@@ -379,6 +385,16 @@ def test_the_changes_are_saved_before_backstay_compacts(day: Day, command: str, 
     day.hosts.timer("cp2")
     day.require_every_revision()
     assert len(day.hosts.backups(extra=True)) == (host == "cp1")
+
+
+def test_the_compaction_of_a_repair_saves_the_changes_too(day: Day) -> None:
+    day.set_up()
+    day.change()
+    save = partial(save_before_compaction, environment=day.hosts.environment(), reporter=SilentReporter())
+    Compact(day.change()).apply(
+        Machine(LocalHost(day.hosts.root), LocalDisk(), SystemClock(), day.client.options, save)
+    )
+    day.require_every_revision()
 
 
 def test_a_compaction_says_so_if_it_drops_changes_and_a_dry_run_saves_nothing(day: Day) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 import threading
+import time
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -33,6 +34,8 @@ _REVISION_COST = 2048
 """To send one revision to a watch costs etcd about as much as so many bytes of a snapshot."""
 _COMPARISON_COST = 128
 """The same for comparing one revision with one watch, which etcd does for all pairs while it blocks writes."""
+_AVOIDED_SECONDS = 600.0
+"""After a snapshot has failed, or was too slow for its reader, the watches do the work for so long."""
 _PORTION_BYTES = 256 << 10
 
 
@@ -54,6 +57,7 @@ class SharedSnapshot:
         self._file: NamelessFile | None = None
         self._revision = 0
         self._holders = 0
+        self._avoided_until = 0.0
         self._counting = threading.Lock()
         self._saving = threading.Lock()
 
@@ -73,7 +77,7 @@ class SharedSnapshot:
 
     def suits(self, client: Client, start: int, newest: int) -> bool:
         """Whether the revisions from `start` on should come from a snapshot. If etcd does not tell, they come from watches."""
-        if not is_snapshot_cheaper(newest - start, 0, self._readers):
+        if time.monotonic() < self._avoided_until or not is_snapshot_cheaper(newest - start, 0, self._readers):
             return False
         try:
             client.kv.range(FIRST_KEY, revision=Revision(start), count_only=True)  # fails if it is compacted
@@ -88,6 +92,7 @@ class SharedSnapshot:
                 if store.compact_revision <= start:
                     yield from _portions_of(store, start)
         except errors.BackstayError as problem:
+            self._avoided_until = time.monotonic() + _AVOIDED_SECONDS
             _log.info("the backlog was not read from a snapshot: %s", describe_failure(problem))
 
     def _opened(self, client: Client, start: int, newest: int) -> OpenedStore:
