@@ -104,7 +104,8 @@ class ChangeStream:
         link, token = self._caller.connected(None if self._connection is None else self._endpoint)
         if self._connection is None:
             assert link.connection is not None, "`connected` connects"
-            self._connection, self._endpoint = link.connection, link.endpoint
+            self._connection = link.connection
+            self._endpoint = link.endpoint
         if is_part:
             self._connection.narrow_windows(_PART_WINDOW)
         requires_leader = self._caller.options.requires_leader
@@ -156,11 +157,14 @@ def responses_of(pieces: Iterable[bytes], piece_bytes: int = _PIECE_BYTES) -> It
     Any series of whole fields is a valid protobuf message. A fragment always leaves a field, so the last one is never empty.
     """
     gathered: list[bytes] = []
-    size, limit = 0, piece_bytes
+    size = 0
+    limit = piece_bytes
     for piece in pieces:
         if piece == END_OF_MESSAGE:
             yield methods.WATCH.parse(b"".join(gathered)), False
-            gathered, size, limit = [], 0, piece_bytes
+            gathered = []
+            size = 0
+            limit = piece_bytes
             continue
         gathered.append(piece)
         size += len(piece)
@@ -168,5 +172,6 @@ def responses_of(pieces: Iterable[bytes], piece_bytes: int = _PIECE_BYTES) -> It
             data = b"".join(gathered)
             end = whole_fields_end(data, len(data) - 1)
             yield methods.WATCH.parse(data[:end]), True
-            gathered, size = [data[end:]], len(data) - end
+            gathered = [data[end:]]
+            size = len(data) - end
             limit = size + piece_bytes

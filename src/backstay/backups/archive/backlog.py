@@ -73,7 +73,8 @@ class SharedSnapshot:
                 self._holders -= 1
                 if not self._holders and self._file is not None:
                     self._file.close()
-                    self._file, self._revision = None, 0
+                    self._file = None
+                    self._revision = 0
 
     def suits(self, client: Client, start: int, newest: int) -> bool:
         """Whether the revisions from `start` on should come from a snapshot. If etcd does not tell, they come from watches."""
@@ -110,7 +111,8 @@ class SharedSnapshot:
                 on_failure.pop_all()
             if self._file is not None:
                 self._file.close()
-            self._file, self._revision = file, store.revision
+            self._file = file
+            self._revision = store.revision
             return store
 
 
@@ -138,7 +140,8 @@ def _portions_of(store: OpenedStore, start: int) -> Iterator[Portion]:
     for element, value in store.elements(start):
         if size >= _PORTION_BYTES:
             yield Portion(records, is_fragment=True)
-            records, size = [], 0
+            records = []
+            size = 0
             store.release()  # each reader would keep its own mapped pages
         # A record without a key only raises the revision, and no watch sends it.
         if key := mvcc.decode_key_value(value).key:

@@ -58,7 +58,8 @@ class Members(Closing):
         state: Path | None = None,
     ) -> None:
         self._state = state
-        self._options, self._snapshot = options, snapshot
+        self._options = options
+        self._snapshot = snapshot
         self._clock, self._intervals = clock, intervals
         self._number, self._patience_seconds = 0, _PATIENCE_SECONDS
         self._client: Client | None = None

@@ -56,7 +56,9 @@ class Watch(Closing):
         """How many responses with events have arrived."""
         self.problem: BaseException | None = None
         """Why the watch has ended; None while it stands."""
-        self._buffer_bytes, self._cancel, self._has_read_all = buffer_bytes, cancel, False
+        self._buffer_bytes = buffer_bytes
+        self._cancel = cancel
+        self._has_read_all = False
         self._last, self._is_last_whole, self._puts = start, False, set[bytes]()
         self._partial = list[StoredRecord]()
         self._buffer, self._size = list[StoredRecord](), 0

@@ -20,10 +20,12 @@ from backstay.repository.archive.windows import Window
 from backstay.repository.run.reader import MemoryRun, RunReader
 from backstay.runtime import native
 
-_LEAST_BYTES, _MOST_BYTES = 48 << 20, 256 << 20
+_LEAST_BYTES = 48 << 20
+_MOST_BYTES = 256 << 20
 """The keys with their last values may take the memory that can be spared, within these limits."""
 _FRAME_BYTES = 128 << 10
-_LEAST_READERS, _MOST_READERS = 2, 6
+_LEAST_READERS = 2
+_MOST_READERS = 6
 """So many threads read and unpack batches. Each keeps two of them in memory."""
 _LEFT_OUT = 8
 """So many of the last batches are left out. Then the state just before a recent accident can use the same result."""
@@ -86,7 +88,8 @@ def _read(batches: Sequence[Batch], reads_at_once: int) -> LastChanges | None:
         if batch.reader.footer.vanished or not changes.add_run(frames, batch.notes.start, batch.notes.end):
             return None
     contents, deleted = changes.finish(_FRAME_BYTES)
-    first, last = batches[0].notes, batches[-1].notes
+    first = batches[0].notes
+    last = batches[-1].notes
     run = MemoryRun(f"the changes up to {batches[-1].reader.name}", first.lineage, first.start, last.end, contents)
     return LastChanges([batch.reader.name for batch in batches], run, deleted)
 

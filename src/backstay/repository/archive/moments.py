@@ -84,7 +84,8 @@ class MomentReader(PointReader):
         )
         reader._is_compacted = True
         if rule.compact_revision == revision:
-            reader._only_revision, reader._later = revision, None
+            reader._only_revision = revision
+            reader._later = None
         return reader
 
     def for_state(self, revision: int, *, may_read: bool) -> PointReader:
@@ -92,7 +93,8 @@ class MomentReader(PointReader):
         if changes is None:
             return self
         reader = copy.copy(self)
-        reader._only_revision, reader._later = revision, None
+        reader._only_revision = revision
+        reader._later = None
         return reader
 
     def known_deletions(self, revision: int) -> tuple[Sequence[tuple[bytes, int]], Collection[str]]:
