@@ -66,7 +66,7 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             assert "It happened between" not in page, "etcd's history has the exact time"
             assert ("backstay drill" in seen) == bool(shutil.which("etcd", path=os.defpath))
             overview = text_of(browser.open(link.partition("/changes")[0]).read().decode())
-            assert "An extra backup followed" in overview and overview.count("The newest backup") <= 1
+            assert "extra backup" not in overview and overview.count("The newest backup") <= 1
             assert "--page" not in page, "the commands on the page have no such option"
             (directory,) = re.findall(r"go to\s+(\S+)", seen)
             text = text_of(page)
