@@ -17,6 +17,8 @@ def test_the_guides_print_the_commands_that_are_typed_on_the_real_cluster(path: 
     missing = []
     for node in ast.walk(ast.parse(path.read_text("utf-8"))):
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr == "type":
+            if ast.unparse(node.func.value) == "stage":  # the referee types what the screens print
+                continue
             page, command = (eval(ast.unparse(argument), names) for argument in node.args[:2])
             missing += [] if command in (ROOT / page).read_text("utf-8") else [(page, command)]
     assert missing == []
