@@ -33,7 +33,7 @@ SystemClock.now = lambda _: datetime.datetime.fromtimestamp(time.time() + ahead,
 s3.SystemClock = lambda: types.SimpleNamespace(now=lambda: datetime.datetime.now(datetime.UTC))
 """
 _FAILS, _WORKS = "Backups of etcd fail", "Backups of etcd work again"
-_BREAK, _BREAK_ENDS = "The etcd of etcd has lost data", "No backup of etcd waits for your decision any more"
+_BREAK, _BREAK_ENDS = "The cluster etcd has lost data", "No backup of etcd waits for your decision any more"
 
 
 @dataclass(frozen=True)
