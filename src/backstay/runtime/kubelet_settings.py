@@ -21,7 +21,7 @@ _CONFIGURATIONS = (
     "/etc/kubernetes/kubelet-config.yaml",  # Kubespray
 )
 _OF_THIS_NODE = "/var/lib/kubelet/instance-config.yaml"
-_DROP_INS = ("/etc/kubernetes/kubelet.conf.d/*.conf", "/var/lib/rancher/*/agent/etc/kubelet.conf.d/*.conf")
+_DROP_INS = ("/etc/kubernetes/kubelet.conf.d/**/*.conf", "/var/lib/rancher/*/agent/etc/kubelet.conf.d/**/*.conf")
 _FILES_WITH_FLAGS = (
     "/var/lib/kubelet/kubeadm-flags.env",
     "/etc/default/kubelet",
@@ -62,7 +62,7 @@ def read_kubelet_settings(root: Path, command_line: Mapping[str, str] | None = N
     """The settings on the host at `root`. Without the flags of its `command_line`, only the usual files count."""
     flags = {**_flags_in_files(root), **(command_line or {})}
     configurations = [glob.escape(flags["config"])] if "config" in flags else _CONFIGURATIONS
-    drop_ins = [f"{glob.escape(flags['config-dir'])}/*.conf"] if "config-dir" in flags else _DROP_INS
+    drop_ins = [f"{glob.escape(flags['config-dir'])}/**/*.conf"] if "config-dir" in flags else _DROP_INS
     files = [ConfigurationFile(text) for text in _texts(root, configurations)]
     files += [ConfigurationFile(text, is_drop_in=True) for text in _texts(root, (_OF_THIS_NODE, *drop_ins))]
     return KubeletSettings(flags, files)
@@ -86,7 +86,7 @@ def _texts(root: Path, patterns: Sequence[str]) -> Iterator[str]:
     """The files that match. Others have written the paths, so `..` must not lead out of `root`."""
     for pattern in patterns:
         relative = os.path.normpath(f"/{pattern}").lstrip("/")
-        for name in sorted(glob.glob(relative, root_dir=root)):
+        for name in sorted(glob.glob(relative, root_dir=root, recursive=True), key=lambda name: name.split("/")):
             with contextlib.suppress(OSError, ValueError), (root / name).open("rb") as file:
                 yield decode_text(file.read(_LARGEST_BYTES))
 
