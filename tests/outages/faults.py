@@ -420,3 +420,40 @@ FAULTS = {
         by_hand=_then_restart(_shell(f"mount -o remount,rw {_SECOND_DISK}")),
     ),
 }
+
+
+_EXPIRED = r"has expired"
+FACTS = {
+    "api-certificate-expired": _EXPIRED,
+    "api-client-certificate-expired": _EXPIRED,
+    "api-wrong-etcd-port": r"--etcd-servers=\S+:2380",
+    "api-wrong-ca": r"has not signed|unknown authority",
+    "api-unknown-flag": r"insecure-port",
+    "api-manifest-moved": r"kube-apiserver\.yaml",
+    "api-unit-stopped": r"kube-apiserver\S* is inactive",
+    "quota": r"NOSPACE",
+    "firewall": r":2380: .*timed out|connected to 0|no leader",
+    "machine-gone": r"No route to host|timed out|accepts no connection",
+    "member-removed": r"removed",
+    "half-joined": r"no manifest",
+    "data-emptied": r"no database|no key|already been bootstrapped|tocommit|revision 1\b|cluster \w{6}",
+    "database-damaged": r"invalid database|meta page",
+    "log-damaged": r"WAL|wal:|log-damaged",
+    "unit-stopped": r"etcd\S* is inactive",
+    "unit-masked": r"is masked",
+    "kubelet-stopped": r"kubelet does not run",
+    "manifest-moved": r"/etc/kubernetes/etcd\.yaml",
+    "bad-value": r"8G",
+    "unknown-flag": r"enable-v2",
+    "wrong-data-dir": r"etcd-data|inside its container",
+    "certificate-expired": _EXPIRED,
+    "peer-certificate-of-other-ca": r"not signed by its CA",
+    "key-of-other-certificate": r"does not match",
+    "wrong-owner": r"permission denied|cannot use",
+    "port-taken": r"address already in use",
+    "frozen": r"suspended",
+    "disk-full": r"\b0 B free|no space left",
+    "disk-unmounted": r"nothing is mounted",
+    "disk-read-only": r"read-only",
+}
+"""What doctor's fact sheet must show of each fault. The sheet uses no rule for causes."""

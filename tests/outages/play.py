@@ -22,10 +22,13 @@ class Result:
     steps: int
     seconds: float
     misses: tuple[str, ...]
+    unseen: tuple[str, ...]
+    """The faults whose own fact was not on doctor's sheet."""
     transcript: str
 
     def __str__(self) -> str:
         verdict = f"MISS: {'; '.join(self.misses)}" if self.misses else "ok"
+        verdict += f" | not on the sheet: {', '.join(self.unseen)}" if self.unseen else ""
         return f"{self.case} | {self.first_cause} | steps: {self.steps} | {self.seconds:.0f} s | {verdict}"
 
 
@@ -37,6 +40,7 @@ def play(case: Case, run: Run) -> Result:
         outage = Outage(case, Cluster(case.layout, run, opened))
         outage.begin()
         referee = Referee(outage)
+        unseen = referee.check_sheet()
         try:
             referee.hear()
             Administrator(outage, referee, transcript).work()
@@ -50,5 +54,6 @@ def play(case: Case, run: Run) -> Result:
         steps=referee.steps,
         seconds=time.monotonic() - began,
         misses=tuple(referee.misses),
+        unseen=tuple(unseen),
         transcript="\n".join(transcript),
     )

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 from tests.outages.cases import Injected
 from tests.outages.cluster import LATER, SAVED
-from tests.outages.faults import Repair
+from tests.outages.faults import FACTS, Repair
 from tests.outages.outage import Outage
 from tests.outages.stage import BACKUP_HOST, OutageStage
 from tests.support.referee.advice import essence, refusal_in
@@ -88,6 +88,8 @@ class Referee:
     def check_diagnosis(self, diagnosis: Diagnosis) -> None:
         if not self.diagnoses and not self.named_by(diagnosis):
             self.misses.append("the first screen names no fault")
+        if len(diagnosis.screen.splitlines()) > (30 if self._case.layout.size == 1 else 40):
+            self.misses.append(f"the screen of `{diagnosis.cause}` is too long")
         is_unchanged = self._is_unchanged(diagnosis)
         self._check_all_clear(diagnosis)
         self.diagnoses.append(diagnosis)
@@ -116,6 +118,18 @@ class Referee:
     def check_command(self, line: str, screen: str) -> None:
         if "backstay" in line and (refusal := refusal_in(screen, _EXCUSED)):
             raise GiveUp(f"`{line}` refuses: {refusal}")
+
+    def check_sheet(self) -> list[str]:
+        """The faults whose own fact is not on the sheet of their host. Of two faults, one may keep the other from showing."""
+        cluster, unseen = self._outage.cluster, []
+        for each in self._case.faults:
+            host = next((one for one in cluster.hosts if one.name == each.host), cluster.hosts[0])
+            _, shown = cluster.type(host, "sudo backstay doctor")
+            if not any(re.search(FACTS[each.name], cell["text"] or "") for cell in shown["sheet"]):
+                unseen.append(str(each))
+        if len(unseen) == len(self._case.faults):
+            self.misses.append(f"the sheet shows nothing of {', '.join(unseen)}")
+        return unseen
 
     def hear(self) -> None:
         """What the timer, `status` and the console say about the present state, on the one host that has a set-up."""
@@ -149,7 +163,7 @@ class Referee:
         return any(diagnosis.essence == earlier.essence for earlier in self.diagnoses)
 
     def _names(self, diagnosis: Diagnosis, injected: Injected) -> bool:
-        fault, words = injected.fault, " ".join(diagnosis.screen[diagnosis.screen.find("CAUSE:") :].split())
+        fault, words = injected.fault, " ".join(diagnosis.screen[max(0, diagnosis.screen.find("CAUSE:")) :].split())
         is_there = not diagnosis.is_of_all_hosts and diagnosis.host == injected.host
         has_host = (
             is_there

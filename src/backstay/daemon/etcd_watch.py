@@ -37,6 +37,8 @@ SHORT_INTERVAL = timedelta(seconds=45)
 DEADLINE_SECONDS = 30.0
 HASHES_SHOW = (timedelta(minutes=10), timedelta(minutes=20))
 """After a backup, Kubernetes takes up to 10 minutes to compact its newest write, and 5 more until the hashes can be compared."""
+_WITHOUT_CAUSE = (*ABSENCES, "etcd-unstable", "etcd-crashes", "process-starved", "slow-disk", "slow-network")
+_MOST_FACTS = 6
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,7 +83,7 @@ class EtcdWatch:
     def _look(self, told: tuple[Problem, ...], answer: EtcdAnswer, is_outage_told: bool) -> Trouble:
         # Most runs have nothing to do, and doctor is slow to import.
         from backstay.doctor.accepted_warnings import acceptable
-        from backstay.doctor.probes.watch import compare_members, gather_for_watch, last_words
+        from backstay.doctor.probes.watch import compare_members, gather_for_watch, marked_facts
         from backstay.doctor.subjects.process import CREDENTIALS_REFUSED
         from backstay.doctor.vitals.history import read_history
         from backstay.doctor.watch import judge
@@ -96,10 +98,11 @@ class EtcdWatch:
         outcome = judge(replace(facts, accepted_codes=self.cluster.accept_warnings), history, hashes)
         with contextlib.suppress(errors.BackstayError):
             write_note(LocalDisk(), paths.etcd_history, json.dumps(to_json(outcome.history)).encode())
-        words = "" if answer.serves_here else last_words(facts, host)
+        cells = marked_facts(facts, host) if outcome.findings or outcome.pending else []
+        marked = [(f"{cell.row} of {cell.member}", cell.text) for cell in cells]
         of_outage = {UNREACHABLE, CREDENTIALS_REFUSED.code}
         left_out = of_outage - {problem.code for problem in told} if is_outage_told else set()
-        seen = list(_problems_of((*outcome.findings, *outcome.pending), words))
+        seen = list(_problems_of((*outcome.findings, *outcome.pending), marked))
         due = {finding.code for finding in outcome.findings} - left_out
         kept = {problem.code for problem in told} & outcome.undecided
         present = {problem.code: problem for problem in (*told, *seen)}
@@ -155,15 +158,16 @@ def _after_failed_look(error: errors.BackstayError, last: EtcdHealth | None) -> 
     return Trouble(last.problems, pending=(failure,))
 
 
-def _problems_of(findings: Sequence[Finding], last_words: str) -> Iterator[Problem]:
+def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]]) -> Iterator[Problem]:
     """One problem for all findings of a kind: the certificates of a host usually end on the same day.
 
-    `last_words` are those of this host's etcd, if it is down.
+    `marked` are the unusual facts of doctor's sheet, with their places. They follow each finding that names no cause.
     """
     for code in dict.fromkeys(finding.code for finding in findings):
         first, *others = (finding for finding in findings if finding.code == code)
         more = f"; and {len(others)} more" if others else ""
         evidence = f"{catalogue()[code].headline} ({first.sentence}{more})"
-        if code == UNREACHABLE and last_words:
-            evidence += f'. The log on this host ends with "{last_words}"'
+        unsaid = [f"{place}: {text}" for place, text in marked if text.strip('"') not in evidence]
+        if code in _WITHOUT_CAUSE and unsaid:
+            evidence += f". doctor has seen: {'. '.join(unsaid[:_MOST_FACTS])}"
         yield Problem(code=code, evidence=evidence, remedy=first.remedy)

@@ -20,13 +20,17 @@ from backstay.doctor.link_states import LinkState, link_states
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision
 from backstay.doctor.rules import CONSEQUENCES, RULES, ProvenFault, find_faults
+from backstay.doctor.sheet.cells import FactSheet, Row
+from backstay.doctor.sheet.collector import sheet_of
 from backstay.doctor.subjects import (
     api_server,
     backups,
+    data,
     disk,
     installation,
     members,
     network,
+    process,
     quorum,
     quota,
     releases,
@@ -50,6 +54,15 @@ CAUSES = frozenset(rule.cause for rule in RULES)
 
 _BLOCK_A_RECOVERY = ("image-missing", "kubelet-fails", "disk-full", "disk-read-only", "inodes-gone", "database-locked")
 _BLOCK_A_START = ("settings-wrong", "owner-wrong", "out-of-memory", "port-taken")
+_ALL_CLEAR = "Nothing is wrong."
+_CHECK_OF_ROW = {
+    **dict.fromkeys((Row.KUBECTL, Row.API_SERVER), api_server.readiness),
+    **dict.fromkeys((Row.ETCD, Row.ADDRESS, Row.PEERS), quorum.members),
+    **dict.fromkeys((Row.PROCESS, Row.SUPERVISOR, Row.LAST_END, Row.LOG), process.processes),
+    Row.DATA: disk.space,
+    Row.DATABASE: data.database,
+    Row.SETTINGS: tls.certificates,
+}
 _MEMBER_LIST = suggest(OWN, "sudo backstay ctl member list -w table")
 
 
@@ -80,6 +93,7 @@ class Diagnosis:
     fault: Fault | None = None
     """The place of the cause in the chain; None without a cause."""
     links: tuple[LinkState, ...] = ()
+    sheet: FactSheet = field(default_factory=FactSheet)
 
     @property
     def sentence(self) -> str:
@@ -95,8 +109,11 @@ def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
     return tuple(sorted(found, key=lambda finding: -finding.severity))
 
 
-def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str] = ()) -> Diagnosis:
-    """Run `checks`, and find the cause. The `skipped` codes are accepted, like those of backstay.toml."""
+def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str] = (), host: str = "") -> Diagnosis:
+    """Run `checks`, and find the cause. The `skipped` codes are accepted, like those of backstay.toml.
+
+    `host` is the name under which the user knows the examined host.
+    """
     findings = run_checks(checks, facts)
     diagnosis = diagnose(findings, facts, checks_members=quorum.members in checks)
     codes = {*skipped, *(() if facts.upgrade_to else facts.accepted_codes)}
@@ -107,7 +124,20 @@ def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str
         diagnosis = replace(diagnose(others, facts, checks_members=quorum.members in checks), accepted=accepted)
     fine = sound_subjects(checks, facts)
     background = background_for(diagnosis.cause, diagnosis.sentence, facts.vitals, [traces_of(facts)], fine)
-    return replace(diagnosis, background=background)
+    sheet = sheet_of(facts, host) if not facts.upgrade_to and facts.blocked is None else FactSheet()
+    sheet = of_checks(sheet, checks) if diagnosis.cause == NONE else sheet
+    return replace(diagnosis, summary=beside_sheet(diagnosis.summary, sheet), background=background, sheet=sheet)
+
+
+def of_checks(sheet: FactSheet, checks: Collection[Check]) -> FactSheet:
+    """If no check has found a fault, a mark on a subject that the user has left out would only confuse."""
+    left_out = {row for row, check in _CHECK_OF_ROW.items() if check not in checks}
+    return FactSheet(tuple(replace(one, is_marked=False) if one.row in left_out else one for one in sheet.cells))
+
+
+def beside_sheet(summary: str, sheet: FactSheet) -> str:
+    """An unusual fact forbids a bare all-clear, even if no rule knows it."""
+    return "etcd serves now, but some facts are unusual." if summary == _ALL_CLEAR and sheet.marked else summary
 
 
 def background_for(
@@ -221,7 +251,7 @@ def all_clear(findings: Sequence[Finding]) -> str:
         return "Nothing is broken; see the warnings."
     if any(finding.code == stalls.RECENT_STALL.code for finding in findings):
         return "etcd serves now, but has had trouble."
-    return "Nothing is wrong."
+    return _ALL_CLEAR
 
 
 def main_warning(findings: Iterable[Finding]) -> Finding | None:

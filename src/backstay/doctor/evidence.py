@@ -14,7 +14,7 @@ from backstay.doctor.vitals.episodes import Course, clock_text
 from backstay.doctor.vitals.log_events import Complaint, commonest_complaint, newest_fatal
 from backstay.doctor.vitals.member import HOUR, Vitals
 from backstay.doctor.vitals.symptoms import find_symptoms, symptoms_text
-from backstay.host.logs import DatedLine, Log
+from backstay.host.logs import Log
 from backstay.text.plural import counted
 
 _FIRST_LINE_SECONDS = 60
@@ -49,9 +49,7 @@ class Background:
 
 def traces_of(facts: Facts) -> Traces:
     """The traces on the examined host."""
-    log = facts.log
-    dated = zip(log.times, log.lines, strict=True) if isinstance(log, Log) else ()
-    lines = [DatedLine(time.timestamp(), text) for time, text in dated if time is not None]
+    lines = facts.log.dated if isinstance(facts.log, Log) else []
     return Traces(
         member=(facts.installation.name if facts.installation is not None else "") or "this host",
         fatal=newest_fatal(lines),

@@ -30,6 +30,7 @@ from backstay.formats.wal import Metadata
 from backstay.history.last_backups import LastBackup
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
 from backstay.host.api_server_readiness import is_working
+from backstay.host.container_exit import ContainerExit
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
 from backstay.host.discovery.identity import is_from_other_etcd
@@ -370,6 +371,8 @@ class Facts:
     sync_seconds: Maybe[tuple[float, ...]] = ()
     private_paths: tuple[PrivatePath, ...] = ()
     closed: tuple[ClosedPath, ...] = ()
+    lacks_credentials: bool = False
+    """Whether a certificate of `options` does not exist."""
     unreadable: tuple[Path, ...] = ()
     """Manifests and data that doctor's own user may not read."""
     lock: LockHolder | None = None
@@ -428,6 +431,8 @@ class Facts:
     log: Maybe[Log] | None = None
     kubelet_log: Maybe[Log] | None = None
     server_log: Maybe[Log] | None = None
+    last_exit: ContainerExit | None = None
+    """How etcd's container has last ended. It is read only if etcd does not serve, or has restarted in the last hour."""
     has_no_container: bool = False
     """Whether other pods have logs on this host, but etcd has none."""
 
@@ -441,6 +446,11 @@ class Facts:
     def kind(self) -> InstallationKind | None:
         """How etcd was installed."""
         return self.installation.kind if self.installation is not None else None
+
+    @property
+    def has_own_etcd(self) -> bool:
+        """Whether the examined etcd has its data on this host."""
+        return self.data_dir is not None and self.installation is not None
 
     @property
     def flags(self) -> Mapping[str, str]:

@@ -12,7 +12,7 @@ from backstay.doctor.rules import ProvenFault
 from backstay.doctor.subjects import api_server, installation, process, quorum
 from backstay.errors.findings import Severity
 from backstay.errors.unknown import Maybe
-from backstay.host.api_server_readiness import is_working
+from backstay.host.api_server_readiness import CLOSED, is_working
 from backstay.host.logs import Log
 
 
@@ -102,7 +102,7 @@ def _is_seen_working(link: Link, facts: Facts) -> bool:
         case Link.KUBECTL:
             return server is not None and server.kubectl is not None and not server.why_kubectl_fails
         case Link.API_SERVER:
-            return server is not None and is_working(server.ready)
+            return server is not None and is_working(server.ready) and server.ready not in CLOSED
         case Link.QUORUM:
             return facts.serves or bool(facts.serving_peers)
         case Link.MEMBER:

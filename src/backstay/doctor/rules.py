@@ -12,6 +12,7 @@ from backstay.doctor.chain import Fault, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Rule
 from backstay.doctor.subjects import (
+    administrators,
     api_server,
     data,
     disk,
@@ -30,7 +31,7 @@ from backstay.doctor.subjects import (
 )
 from backstay.errors.findings import Finding
 
-_OF_KUBECTL = (api_server.not_reached, installation.pki_not_restored)
+_OF_KUBECTL = (api_server.not_reached, installation.pki_not_restored, administrators.locked_out)
 _OF_API_SERVER = (
     api_server.manifest_missing,
     api_server.stopped,

@@ -131,6 +131,8 @@ def start_etcd(facts: Facts) -> Advice:
             ROUTINE, "sudo docker start {}", etcd.container, note=advice("if it exits again: {}", etcd_log(facts))
         )
     if facts.is_pod and facts.kubelet_runs:
+        if facts.last_exit is not None and facts.last_exit.status and not facts.lines:
+            return Decision("etcd's container ends before it writes a line: check its image and its command")
         if isinstance(facts.log, Log) and not facts.log.last_error:
             return restart(facts)
         return Decision("correct what the log shows", etcd_log(facts) if facts.lines else kubelet_log(facts))

@@ -42,6 +42,10 @@ class Crictl:
         except (ValueError, KeyError, TypeError, AttributeError):
             return ()
 
+    def inspect(self, container: Container) -> str:
+        """The status of a container as JSON; empty if the runtime does not tell."""
+        return self._run("inspect", container.id).stdout
+
     def stop(self, container: Container, timeout_seconds: int) -> None:
         done = self._run(
             "stop", "--timeout", str(timeout_seconds), container.id, seconds=COMMAND_SECONDS + timeout_seconds

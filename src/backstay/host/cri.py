@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import ConnectionOptions
@@ -24,6 +25,9 @@ from backstay.formats.protowire import bytes_field, int_field, read_fields
 from backstay.host.discovery.pod_manifest import mapping_of
 from backstay.runtime.clock import SystemClock
 
+_EXITED = 2
+_POD_UID = "io.kubernetes.pod.uid"
+
 
 class RuntimeDown(Exception):
     """Nothing listens on the socket, or the runtime reports that it is not ready."""
@@ -31,6 +35,15 @@ class RuntimeDown(Exception):
 
 class NoAnswer(Exception):
     """The runtime may work, but this user got no usable answer in time."""
+
+
+class Exit(NamedTuple):
+    """How a container has ended, after so many `restarts`."""
+
+    status: int
+    reason: str
+    message: str
+    restarts: int
 
 
 class RuntimeClient:
@@ -70,6 +83,25 @@ class RuntimeClient:
     def image_directory(self) -> str:
         """A directory on the file system of the images; "" if the runtime names none."""
         return _text(self._call("ImageService/ImageFsInfo"), 1, 2, 1)
+
+    def last_exit(self, name: str) -> Exit | None:
+        """The newest ended container with this name in a static pod, whose uid has no dashes. None if there is none."""
+        label = bytes_field(1, b"io.kubernetes.container.name") + bytes_field(2, name.encode())
+        containers = []
+        for container in _messages(
+            self._call("RuntimeService/ListContainers", bytes_field(1, bytes_field(4, label))), 1
+        ):
+            labels = {_text(entry, 1): _text(entry, 2) for entry in _messages(container, 8)}
+            if _text(container, 3, 1) == name and "-" not in labels.get(_POD_UID, ""):
+                containers.append(container)
+        ended = [container for container in containers if _number(container, 6) == _EXITED]
+        if not ended:
+            return None
+        newest = max(ended, key=lambda container: _number(container, 7))
+        restarts = max(_number(metadata, 2) for container in containers for metadata in _messages(container, 3))
+        answer = self._call("RuntimeService/ContainerStatus", bytes_field(1, _text(newest, 1).encode()))
+        statuses = (Exit(_number(one, 7), _text(one, 10), _text(one, 11), restarts) for one in _messages(answer, 1))
+        return next(statuses, None)
 
     def _call(self, method: str, request: bytes = b"") -> bytes:
         seconds = max(self._deadline - time.monotonic(), 0.001)
@@ -123,6 +155,10 @@ def _messages(message: bytes, *numbers: int) -> list[bytes]:
     for number in numbers:
         found = [value for outer in found for value in _values(outer, number) if isinstance(value, bytes)]
     return found
+
+
+def _number(message: bytes, number: int) -> int:
+    return next((value for value in _values(message, number) if isinstance(value, int)), 0)
 
 
 def _text(message: bytes, *numbers: int) -> str:

@@ -103,14 +103,12 @@ def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_
     """Ask the runtime for the images of the pods in `manifests`, and for the pause image. This takes at most about `seconds`."""
     files = HostFiles(host.root)
     settings = _kubelet_settings(host, files)
-    named = settings.get("containerRuntimeEndpoint", "container-runtime-endpoint").removeprefix("unix://")
-    sockets = [named] if named else [path for path in _SOCKETS if files.is_present(path)]
-    needed = _needed(manifests)
-    if len(sockets) != 1:
+    socket, needed = runtime_socket(host), _needed(manifests)
+    if not socket:
         return ImageState("", needed, why="the kubelet's settings do not name its container runtime")
-    state = ImageState(f"unix://{sockets[0]}", needed)
+    state = ImageState(f"unix://{socket}", needed)
     try:
-        with cri.connected(host.path(sockets[0]), seconds) as runtime:
+        with cri.connected(host.path(socket), seconds) as runtime:
             runtime.require_ready()
             name = runtime.name()
             images = [replace(image, is_present=runtime.has_image(image.name)) for image in needed]
@@ -125,6 +123,14 @@ def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_
     percent = int(limit) if limit.isdecimal() else _COLLECTS_AT_PERCENT
     is_full = disk is not None and 100 * disk.available < (100 - percent) * disk.total
     return replace(state, disk=disk, is_collecting=is_full)
+
+
+def runtime_socket(host: Host) -> str:
+    """The path of the socket of the kubelet's container runtime; empty if it is not clear."""
+    files = HostFiles(host.root)
+    named = _kubelet_settings(host, files).get("containerRuntimeEndpoint", "container-runtime-endpoint")
+    sockets = [named.removeprefix("unix://")] if named else [path for path in _SOCKETS if files.is_present(path)]
+    return sockets[0] if len(sockets) == 1 else ""
 
 
 def configured_images(files: HostFiles, manifests: Iterable[Path]) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import pairwise
@@ -22,12 +22,14 @@ SERVES = "ready to serve client requests"
 FATAL = re.compile(r'"level":"(?:fatal|panic)"| C \| |^panic: |^fatal error: |level=fatal ')
 OUT_OF_MEMORY = "the kernel has killed it for lack of memory"
 
+_BY_SIGNAL = "a signal has stopped it"
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\S+ (?:std(?:err|out) [FP] )?")
 """The time that the container runtime or the journal has put before a line."""
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)")
 _TIME_OF_3_4 = re.compile(r"(?:raft)?(\d{4}[-/]\d\d[-/]\d\d \d\d:\d\d:\d\d(?:\.\d+)?)")
 _PANIC = re.compile(r'"level":"panic".*?"msg":"([^"]*)"')
 _FATAL_OF_SERVER = re.compile(r'level=(?:fatal|panic) msg="((?:[^"\\]|\\.)*)"')
+_JSON_FIELD = re.compile(r'"(msg|error)": ?"((?:[^"\\]|\\.)*)')
 _GO_STRUCT = re.compile(r" ?\{ClusterID:.*\}")
 _ERROR = re.compile(
     r'"level":"(?:error|fatal|panic)"| [EC] \| |panic: |fatal error: |response from daemon: | level=(?:fatal|panic) '
@@ -39,6 +41,9 @@ _FAILED = re.compile(r"Main process exited, code=(?:exited, status=[1-9]|dumped)
 _EXIT = re.compile("Main process exited")
 _FATAL_OF_KUBERNETES = re.compile(r'^Error: |^F\d{4} |"command failed"')
 _KLOG_HEADER = re.compile(r"^[EF]\d{4} [^]]*\] ")
+_KLOG_COMPLAINT = re.compile(r"^[WEF]\d{4} [^]]*\] ")
+_GRPC_REASON = re.compile(r'desc = "(?:transport: )?(.*)"')
+_REFUSED_FLAG = re.compile(r"^(?:flag provided but not defined|invalid (?:boolean )?value |flag needs an argument)")
 _OF_SYSTEMD = re.compile(r"^(?:Start|Stopp|Failed to start|\S+\.service: )")
 _ORDERLY_END = re.compile(r"received (?:\w+ )?signal[;,] shutting down|^Stopping ")
 _CLOSES = re.compile(r"closing etcd server|permanently removed")
@@ -113,16 +118,40 @@ class Log:
         for is_telling in (_FATAL_OF_KUBERNETES.search, is_error, _EXIT.search):
             if line := next(filter(is_telling, reversed(self.lines)), ""):
                 return _KLOG_HEADER.sub("", message_of(line))
-        return "a signal has stopped it" if any(map(_ORDERLY_END.search, self.lines)) else ""
+        return _BY_SIGNAL if any(map(_ORDERLY_END.search, self.lines)) else ""
+
+    def how_ended(self, quote: Callable[[str], str] = str) -> str:
+        """The `last_words`, or else the last line. `quote` marks the program's own words.
+
+        A program that refuses a flag says so before pages of help.
+        """
+        numbers = range(len(self.lines) - 1, -1, -1)
+        started = next((number for number in numbers if BEGINS.search(self.lines[number])), -1)
+        if refusal := next(filter(_REFUSED_FLAG.search, reversed(self.lines[started + 1 :])), ""):
+            return quote(message_of(refusal))
+        if words := self.last_words:
+            return words if words == _BY_SIGNAL else quote(words)
+        own_lines = [line for line in self.lines if not _OF_SYSTEMD.search(line)]
+        return f"its last line: {quote(message_of(own_lines[-1]))}" if own_lines else ""
 
     @property
     def ending(self) -> str:
         """How often a program that is down was restarted, and how it has last ended; "" if neither is known."""
         restarts = max(self.restarts, sum(BEGINS.search(line) is not None for line in self.lines) - 1)
-        own_lines = [line for line in self.lines if not _OF_SYSTEMD.search(line)]
-        last_line = f"its last line: {message_of(own_lines[-1])}" if own_lines else ""
-        parts = (counted(restarts, "restart") if restarts else "", self.last_words or last_line)
-        return "; ".join(filter(None, parts))
+        return "; ".join(filter(None, (counted(restarts, "restart") if restarts else "", self.how_ended())))
+
+    @property
+    def last_complaint(self) -> str:
+        """The newest warning or error of a program of Kubernetes; "" if there is none."""
+        line = next(filter(_KLOG_COMPLAINT.search, reversed(self.lines)), "")
+        reason = _GRPC_REASON.search(line)
+        return reason[1].replace('\\"', "")[:LONGEST] if reason else message_of(_KLOG_COMPLAINT.sub("", line))
+
+    @property
+    def dated(self) -> list[DatedLine]:
+        """The lines that have a time."""
+        lines = zip(self.times, self.lines, strict=True)
+        return [DatedLine(time.timestamp(), text) for time, text in lines if time is not None]
 
     def since(self, moment: datetime) -> Log:
         """Without the lines that are known to be older than `moment`."""
@@ -177,6 +206,8 @@ def message_of(line: str) -> str:
         fields = json.loads(line) if line.startswith("{") else {}
     except ValueError:
         fields = {}
+    if not fields:  # the line may be cut, or follow other text
+        fields = dict(reversed(_JSON_FIELD.findall(line)))
     message = ": ".join(str(fields[name]) for name in ("msg", "error") if fields.get(name))
     return _GO_STRUCT.sub("", message or fatal_text(line) or line.strip())[:LONGEST]
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import assert_never
+from typing import Any, assert_never
 
 from backstay.doctor.accepted_warnings import is_accepted
 from backstay.doctor.chain import Fault, Link, Role, find_cause
@@ -18,6 +18,7 @@ from backstay.doctor.diagnosis import (
     Diagnosis,
     all_clear,
     background_for,
+    beside_sheet,
     diagnose_with,
     main_warning,
     sound_subjects,
@@ -27,6 +28,8 @@ from backstay.doctor.facts import Facts, Refusal
 from backstay.doctor.link_states import LinkState, State, merge_links
 from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.recovery import before_recovery, listed
+from backstay.doctor.sheet.cells import FactSheet
+from backstay.doctor.sheet.members import link_cells, silence_cells
 from backstay.doctor.subjects import disk, network, quorum, stalls
 from backstay.doctor.subjects.backups import TIMER_MISSING
 from backstay.doctor.subjects.installation import pki_not_restored, recovery_open
@@ -112,6 +115,8 @@ class HostDiagnosis:
     """The place of `cause` in the chain of this host; None if it has no cause, or could not be examined."""
     links: tuple[LinkState, ...] = ()
     refusal: Refusal | None = None
+    explains: tuple[str, ...] = ()
+    sheet: FactSheet = field(default_factory=FactSheet)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,8 +130,14 @@ class ClusterDiagnosis:
     severity: Severity
     hosts: tuple[HostDiagnosis, ...]
     background: Background = field(default_factory=Background)
-    is_timeout: bool = False
-    """Whether the cause is only that something answers too late."""
+    fault: Fault | None = None
+    """The place of the cause in the chain, if one host has found it."""
+
+    @property
+    def sheet(self) -> FactSheet:
+        """The facts of all hosts. A member's own host knows most about it."""
+        links = (cell for row in self.hosts if row.seen is not None for cell in link_cells(row.member, row.seen))
+        return FactSheet.of((*links, *(cell for row in self.hosts for cell in row.sheet.cells)))
 
     @property
     def links(self) -> tuple[LinkState, ...]:
@@ -176,7 +187,7 @@ def examine_host(session: Session, name: str, asked: Examination) -> HostDiagnos
             else failure
         )
     own_checks = [check for check in ALL if check.name in checks and check is not stalls.stalls]
-    diagnosis = diagnose_with(own_checks, facts, skipped)
+    diagnosis = diagnose_with(own_checks, facts, skipped, host=name)
     state, command = _state_of(facts), diagnosis.next_command
     is_recovery = any(suggests(text, "recover") for text in (command, diagnosis.decision))
     needs_other_hosts = state == EMPTY or command.is_remote or is_recovery
@@ -210,6 +221,8 @@ def examine_host(session: Session, name: str, asked: Examination) -> HostDiagnos
         fault=diagnosis.fault,
         links=diagnosis.links,
         refusal=facts.refusal,
+        explains=diagnosis.explains,
+        sheet=diagnosis.sheet,
     )
 
 
@@ -325,29 +338,37 @@ def with_stalls(
             continue
         row = replace(row, findings=(*row.findings, finding), severity=max(row.severity, finding.severity))
         if ailment.course is not Course.OVER:
-            cause, sentence = ailment.cause.value, f"{stalls.summary_of(ailment)} ({finding.evidence})"
-            link = stalls.LINKS[ailment.cause]
-            row = replace(row, links=(*row.links, LinkState(link=link, state=State.BROKEN, fact=finding.sentence)))
-            if home is not None and (row.cause in explained or _is_timeout(row)):
-                row = replace(row, cause=cause, sentence=sentence, decision=finding.remedy, next_command="")
-                row = replace(row, fault=Fault(link=link, role=Role.DELAY))
-            if diagnosis.cause in explained or diagnosis.is_timeout:
+            delay = Fault(link=stalls.LINKS[ailment.cause], role=Role.DELAY)
+            named: dict[str, Any] = {
+                "cause": ailment.cause.value,
+                "sentence": f"{stalls.summary_of(ailment)} ({finding.evidence})",
+                "decision": finding.remedy,
+                "fault": delay,
+            }
+            row = replace(
+                row, links=(*row.links, LinkState(link=delay.link, state=State.BROKEN, fact=finding.sentence))
+            )
+            if home is not None and _is_cause(delay, row, explained):
+                row = replace(row, next_command="", **named)
+            if _is_cause(delay, diagnosis, explained):
                 command = look(row, ailment) if home is not None or ailment.member is None else ""
-                diagnosis = replace(
-                    diagnosis,
-                    cause=cause,
-                    sentence=sentence,
-                    decision=finding.remedy,
-                    next_command=command,
-                    is_timeout=False,
-                )
+                diagnosis = replace(diagnosis, next_command=command, **named)
         elif diagnosis.cause == NONE and diagnosis.severity is Severity.NOTE:
             diagnosis = replace(diagnosis, sentence=all_clear([finding]))
         rows[row.host], diagnosis = row, replace(diagnosis, severity=max(diagnosis.severity, finding.severity))
     fine = [subject for subject in diagnosis.hosts[0].fine if all(subject in row.fine for row in diagnosis.hosts)]
     traces = [row.traces for row in diagnosis.hosts if row.traces is not None]
     background = background_for(diagnosis.cause, diagnosis.sentence, members, traces, fine)
-    return replace(diagnosis, hosts=tuple(rows.values()), background=background)
+    diagnosis = replace(diagnosis, hosts=tuple(rows.values()), background=background)
+    return replace(diagnosis, sentence=beside_sheet(diagnosis.sentence, diagnosis.sheet))
+
+
+def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: Collection[str]) -> bool:
+    """Whether the chain leads from the `answer` so far to `delay`. The causes in `timeouts` were only missed deadlines."""
+    fault = answer.fault or Fault(link=Link.QUORUM, role=Role.CAUSE)
+    if answer.cause in timeouts:
+        fault = replace(fault, role=Role.TIMEOUT)
+    return find_cause([fault, delay]) is delay and fault.role is not Role.DELAY
 
 
 def _explained_by(ailment: Ailment, diagnosis: ClusterDiagnosis, *, are_all_up: bool) -> set[str]:
@@ -365,10 +386,6 @@ def _own_links(row: HostDiagnosis) -> tuple[LinkState, ...]:
     if row.state != SERVES or row.cause != quorum.unreachable.cause:
         return row.links
     return tuple(LinkState(link=one.link, state=State.SOUND) if one.link is Link.MEMBER else one for one in row.links)
-
-
-def _is_timeout(row: HostDiagnosis) -> bool:
-    return row.fault is not None and row.fault.role is Role.TIMEOUT
 
 
 def _behind_lossy_link(rows: Sequence[HostDiagnosis]) -> HostDiagnosis | None:
@@ -411,7 +428,7 @@ def _by_rows(
         return answer(cause=stalls.unstable.cause, sentence=f"unknown ({describe(verdict)})")
     alike = [row.host for row in rows if (row.cause, row.severity) == (first.cause, first.severity)]
     sentence = f"{', '.join(alike)}: {first.sentence}"
-    answer = partial(answer, cause=first.cause, sentence=sentence, is_timeout=_is_timeout(first))
+    answer = partial(answer, cause=first.cause, sentence=sentence, fault=first.fault)
     if first.cause == "host-unreachable":
         decision = (
             f"boot each host that does not answer. If it is lost for good, run `{recover}{options('--gone', alike)}`"
@@ -560,4 +577,5 @@ def _failure(name: str, problem: BackstayError) -> HostDiagnosis:
         decision=problem.next_step,
         needs_other_hosts=suggests(problem.next_step, "recover"),
         seen=MemberState(host=name, name=name, status=Status.SILENT),
+        sheet=FactSheet.of(silence_cells(name, sentence)),
     )

@@ -27,9 +27,12 @@ _PATTERNS = (
     (r"\b(Bearer|Basic) [\w.~+/=-]{8,}", rf"\1 {MASK}"),
     (r"://\S*@", f"://{MASK}@"),
     (rf"(://{_IN_URL}*?\?){_IN_URL}+", rf"\1{MASK}"),
-    (rf"(https?://[^\s/,]+/){_IN_URL}+", rf"\1{MASK}"),  # the path of a webhook is its password
     (rf"""(?i)((?:{_SECRET_NAME})\w*(?:=|["']: *))(?:"[^"]*"|'[^']*'|[^\s`]+)""", rf"\1{MASK}"),
 )
+_URL_PATH = rf"(https?://[^\s/,]+/){_IN_URL}+"
+"""The path of a webhook is its password."""
+_VALUES = r"""(?i)(\b(?:Value:|value:\s?|ETCD_\w+=))(?:\\?"(?:[^"\\]|\\.)*"?|[^\s,]+)"""
+"""The kubelet quotes the variables of a container, and etcd its own and the value of a request."""
 
 _secrets: set[str] = set()
 
@@ -51,6 +54,15 @@ def register_variables(environment: Mapping[str, str]) -> None:
 
 def redact(text: str) -> str:
     """`text` with a mask in place of each secret."""
+    return re.sub(_URL_PATH, rf"\1{MASK}", _without_secrets(text))
+
+
+def redact_quote(text: str) -> str:
+    """The same for the words of etcd or Kubernetes. Their addresses keep their paths."""
+    return _without_secrets(re.sub(_VALUES, rf"\1{MASK}", text))
+
+
+def _without_secrets(text: str) -> str:
     for secret in sorted(_secrets.copy(), key=len, reverse=True):
         text = text.replace(secret, MASK)
     for pattern, replacement in _PATTERNS:

@@ -43,6 +43,7 @@ from backstay.host.discovery.search import INSTALLATION_UNREADABLE
 from backstay.host.member.processes import RemovedFile
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import LogEnd
+from backstay.recover.host.admin_kubeconfig import KubectlResult
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import ClusterId, MemberId, Revision
@@ -145,6 +146,9 @@ _TRUNCATED = SnapshotFile(Path("/backup/monday.db"), 10, NOW, TimeSource.FILE, N
 
 _LOCKED = replace(_TRUNCATED, outcome=Outcome.UNREADABLE, error=errors.DECRYPTION_FAILED.error("no identity"))
 
+FORBIDDEN = KubectlResult(
+    "https://10.0.0.1:6443", denial='namespaces is forbidden: User "kubernetes-admin" cannot list', has_binding=False
+)
 TRIGGERS: dict[str, Callable[[], Facts]] = {
     "no-installation": lambda: facts(
         discovery=Discovery((), None, (), ("/etc/kubernetes/manifests/etcd.yaml",)), installation=None, live=None
@@ -170,6 +174,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         installation=replace(INSTALLATION, unmounted=("data-dir",), flags={"data-dir": "/var/lib/elsewhere"})
     ),
     "api-server-not-ready": lambda: facts(api_server=replace(healthy.FACTS.api_server, ready=500)),  # type: ignore[type-var]
+    "locked-out": lambda: facts(api_server=replace(healthy.api_server(), kubectl=FORBIDDEN)),
     "disk-full": lambda: facts(data_disk=replace(DISK, available=1 << 20)),
     "disk-low": lambda: facts(data_disk=replace(DISK, available=5 << 30)),
     "disk-read-only": lambda: facts(data_disk=replace(DISK, is_read_only=True)),

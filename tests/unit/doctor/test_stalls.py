@@ -174,12 +174,16 @@ def test_waiting_for_a_processor_counts_only_if_it_does_harm() -> None:
 
 def test_an_unknown_cause_comes_with_what_was_seen_what_is_sound_and_what_was_not_read() -> None:
     mismatch = '{"level":"warn","msg":"request cluster ID mismatch"}'
-    assert screen(facts(vitals=logged(*((ago, line) for ago in THRICE for line in (ELECTED, mismatch))))).startswith(
-        "CAUSE: unknown SEEN: 3 elections in the last hour "
-        "FINE: disk speed, disk space, quota, certificates, clock "
-        'LOG: 3 times "request cluster ID mismatch" on cp2, last at 18:13 UTC '
-        "NOTE: doctor could not read etcd's log on cp1 and cp3"
+    unstable = facts(vitals=logged(*((ago, line) for ago in THRICE for line in (ELECTED, mismatch))))
+    said = screen(unstable)
+    assert said.startswith(
+        "etcd is not healthy, and doctor has no proof of why. This is what it saw. SEEN: 3 elections"
     )
+    assert 'cp2: 3 times "request cluster ID mismatch", last at 18:13 UTC' in said
+    background = diagnose_with(checks.ALL, unstable).background
+    assert background.fine == ("disk speed", "disk space", "quota", "certificates", "clock")
+    assert background.log == '3 times "request cluster ID mismatch" on cp2, last at 18:13 UTC'
+    assert background.unread == ("etcd's log on cp1 and cp3",)
 
 
 def test_writes_that_fail_now_are_a_warning() -> None:

@@ -119,7 +119,7 @@ def test_new_settings_excuse_no_crash() -> None:
 def test_changed_files_are_shown_only_with_a_symptom() -> None:
     changed = facts(newer_files=(Path("/pki/ca.crt"),))
     assert "ca.crt" not in screen(changed)
-    assert "changed since etcd started: ca.crt" in screen(replace(changed, vitals=SLOW_READS))
+    assert "changed since the start: ca.crt" in screen(replace(changed, vitals=SLOW_READS))
 
 
 def test_a_new_ca_leads_to_a_restart() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from pathlib import Path
 
@@ -16,17 +16,25 @@ from backstay.cli.output.diagnosis import (
     accepted_text,
     background_data,
     background_lines,
+    beside_sheet,
+    findings_text,
     labelled,
     link_lines,
     links_data,
+    next_lines,
     report_no_repair,
     report_unacceptable,
+    unknown_lines,
     warning_text,
+    with_sheet,
 )
-from backstay.cli.output.findings import findings_plain, findings_table
+from backstay.cli.output.fact_sheet import sheet_data
+from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.tables import columns, printable
-from backstay.doctor.diagnosis import NONE, main_warning
+from backstay.doctor.diagnosis import NONE, UNKNOWN, main_warning
 from backstay.doctor.rule import Check
+from backstay.doctor.sheet.cells import FactSheet
+from backstay.doctor.sheet.relevance import is_needed
 from backstay.doctor.subjects import stalls
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
@@ -50,6 +58,8 @@ _INTERNAL_FIELDS = (
     "fault",
     "links",
     "refusal",
+    "sheet",
+    "explains",
 )
 _STATUSES = {Severity.ERROR: ExitStatus.VERIFICATION_FAILED, Severity.WARNING: ExitStatus.WARNINGS}
 
@@ -115,6 +125,7 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[Ho
         "next_command": str(diagnosis.next_command),
         "links": links_data(diagnosis.links),
         **background_data(diagnosis.background),
+        "sheet": sheet_data(diagnosis.sheet),
         "hosts": [_row_plain(row) for row in diagnosis.hosts],
         "repairs": [asdict(repair) for repair in repairs],
     }
@@ -136,29 +147,43 @@ def _row_plain(row: HostDiagnosis) -> dict[str, object]:
 
 
 def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose: bool) -> str:
+    sheet, command = diagnosis.sheet, diagnosis.next_command
+    is_wanted = is_needed(
+        sheet, diagnosis.fault, cause=diagnosis.cause, decision=diagnosis.decision, next_command=command
+    )
+    has_sheet = verbose or is_wanted
     details = [f"{printable(row.host)}:\n{text}" for row in diagnosis.hosts if verbose and (text := _details(row))]
     rows = [(row.host, row.member or "-", row.state, row.revision or "-", _problem(row)) for row in diagnosis.hosts]
-    label = "OK" if diagnosis.cause == NONE else "CAUSE"
+    table = columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows)
     done = [f"{one.host}: {one.state or 'not changed'}: {one.proof}" for one in repairs if one.proof]
     remedy = "" if diagnosis.decision else _remedy_of_warning(diagnosis)
-    answer = [
-        *(line for text in done for line in labelled("DONE", text, 3)),
-        *labelled(label, diagnosis.sentence, 6),
-        *(link_lines(diagnosis.links, diagnosis.sentence) if diagnosis.cause != NONE else ()),
-        *labelled("WARN", _main_warning(diagnosis), 4),
-        *labelled("TO DO", remedy, 6),
-        *background_lines(diagnosis.background),
-        *labelled("TO DO", diagnosis.decision, 6),
-        *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 3),
-    ]
-    if diagnosis.next_command and not (remedy and suggests(diagnosis.next_command, "explain")):
-        answer.append(f"NEXT:  {diagnosis.next_command}")
-    return "\n\n".join([*details, columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows), "\n".join(answer)])
+    with beside_sheet(has_sheet):
+        answer = [line for text in done for line in labelled("DONE", text, 3)]
+        answer += _cause_lines(diagnosis, has_sheet=has_sheet)
+        advice = [
+            *labelled("WARN", _main_warning(diagnosis), 4),
+            *labelled("TO DO", remedy, 6),
+            *background_lines(diagnosis.background, has_sheet=has_sheet),
+            *labelled("TO DO", diagnosis.decision, 6),
+            *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 3),
+            *next_lines("" if remedy and suggests(command, "explain") else command, sheet),
+        ]
+        screen = with_sheet(answer, sheet if has_sheet else FactSheet(), advice, verbose=verbose, taken=len(rows) + 2)
+    return "\n\n".join([*details, table, screen])
+
+
+def _cause_lines(diagnosis: ClusterDiagnosis, *, has_sheet: bool) -> Iterator[str]:
+    if diagnosis.cause == UNKNOWN:
+        yield from unknown_lines(diagnosis.sentence.replace("unknown (", "", 1).removesuffix(")"), 6)
+        return
+    yield from labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.sentence, 6)
+    if diagnosis.cause != NONE and not has_sheet:
+        yield from link_lines(diagnosis.links, diagnosis.sentence)
 
 
 def _details(row: HostDiagnosis) -> str:
     accepted = accepted_text(row.accepted_codes, row.accepted, row.findings)
-    return "\n".join(filter(None, (findings_table(row.findings), accepted)))
+    return "\n".join(filter(None, (findings_text(row.findings, row.explains), accepted)))
 
 
 def _problem(row: HostDiagnosis) -> str:

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import replace
 
 from backstay.cli.context import Call
+from backstay.cli.output.fact_sheet import sheet_data, sheet_lines
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import from_here, paragraph, width, wrapped
@@ -18,6 +22,8 @@ from backstay.doctor.link_states import LinkState, State
 from backstay.doctor.repairs.executor import Outcome
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
+from backstay.doctor.sheet.cells import FactSheet
+from backstay.doctor.sheet.relevance import is_needed, quotes_logs, reads_log
 from backstay.doctor.subjects.stalls import ETCD_UNSTABLE, RECENT_STALL
 from backstay.errors.findings import Finding, Severity, catalogue
 from backstay.errors.suggest import NO_COMMAND, fragment
@@ -26,11 +32,15 @@ from backstay.history.events import Event, find_events
 from backstay.text.plural import counted
 
 COLUMNS = 100
-MOST_LINES = 20
+SHEET_COLUMNS = 80
 LISTED_STEPS = 20
 
 _INDENT = " " * len("CAUSE: ")
 _MOST_LINKS = 6
+_MOST_TASK_LINES = 10
+_SCREEN_OF_ONE = 30
+_SCREEN_OF_SEVERAL = 40
+_columns: ContextVar[int] = ContextVar("columns", default=COLUMNS)
 _LINK_NAMES = {
     Link.KUBECTL: "kubectl",
     Link.API_SERVER: "API server",
@@ -42,10 +52,47 @@ _LINK_NAMES = {
 
 
 def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verbose: bool, prevention: str = "") -> str:
-    """The answer in at most `MOST_LINES`. The last line is the bare command, which is never broken."""
+    """The answer on one screen. The last line is the bare command, which is never broken."""
+    sheet = diagnosis.sheet
+    has_sheet = verbose or is_needed(
+        sheet, diagnosis.fault, cause=diagnosis.cause, decision=diagnosis.decision, next_command=diagnosis.next_command
+    )
+    warning = main_warning(diagnosis.findings) if diagnosis.cause == NONE else None
+    with beside_sheet(has_sheet):
+        answer = [
+            *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
+            *_cause_lines(diagnosis, 4 if outcome is None else 3, has_sheet=has_sheet),
+        ]
+        advice = _advice_lines(facts, diagnosis, warning, prevention, has_sheet=has_sheet, verbose=verbose)
+        screen = with_sheet(answer, sheet if has_sheet else FactSheet(), advice, verbose=verbose)
+    places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
+    accepted = accepted_text(facts.accepted_codes, diagnosis.accepted, diagnosis.findings)
+    details = (places, findings_text(diagnosis.findings, diagnosis.explains), accepted) if verbose else ()
+    return "\n\n".join(filter(None, (*details, screen)))
+
+
+def _cause_lines(diagnosis: Diagnosis, most_lines: int, *, has_sheet: bool) -> Iterator[str]:
+    proof = _proof_text(diagnosis.proof)
+    if diagnosis.cause == UNKNOWN:
+        yield from unknown_lines(proof, most_lines)
+        return
+    yield from labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, most_lines)
+    if diagnosis.cause != NONE and not has_sheet:
+        yield from link_lines(diagnosis.links, proof)
+    yield from labelled("PROOF", proof, most_lines)
+
+
+def unknown_lines(symptoms: str, most_lines: int) -> Iterator[str]:
+    """The beginning of an answer without a cause."""
+    yield "etcd is not healthy, and doctor has no proof of why. This is what it saw."
+    yield from labelled("SEEN", symptoms, most_lines)
+
+
+def _advice_lines(
+    facts: Facts, diagnosis: Diagnosis, warning: Finding | None, prevention: str, *, has_sheet: bool, verbose: bool
+) -> list[str]:
     command = diagnosis.next_command.with_note("")
     task = "; ".join(filter(None, (diagnosis.decision, diagnosis.next_command.note, prevention)))
-    warning = main_warning(diagnosis.findings) if diagnosis.cause == NONE else None
     warned = warning_text(warning) if warning is not None else ""
     remedy = ""
     if warning is not None and (event := _event_of(warning, facts)) is not None:
@@ -55,27 +102,45 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     elif warning is not None:
         remedy = warning.remedy
         command = NO_COMMAND if command.runs("explain") else command  # it would only repeat the remedy
-    answer = [
-        *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
-        *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),
-        *(link_lines(diagnosis.links, _proof_text(diagnosis.proof)) if diagnosis.cause != NONE else ()),
-        *labelled(
-            "SEEN" if diagnosis.cause == UNKNOWN else "PROOF",
-            _proof_text(diagnosis.proof),
-            4 if outcome is None else 3,
-        ),
+    return [
         *labelled("WARN", warned, 4),
         *labelled("TO DO", remedy, 8),
-        *background_lines(diagnosis.background),
+        *background_lines(diagnosis.background, has_sheet=has_sheet),
         *labelled("ALSO", "" if verbose else _other_findings(diagnosis, diagnosis.proof or warning), 2),
         *labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
+        *labelled("TO DO" if diagnosis.decision else "NOTE", task, _MOST_TASK_LINES),
+        *next_lines(command, diagnosis.sheet),
     ]
-    answer += labelled("TO DO" if diagnosis.decision else "NOTE", task, max(4, MOST_LINES - 1 - len(answer)))
-    answer += [f"NEXT:  {command}"] if command else []
-    places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
-    accepted = accepted_text(facts.accepted_codes, diagnosis.accepted, diagnosis.findings)
-    details = (places, findings_table(diagnosis.findings), accepted) if verbose else ()
-    return "\n\n".join(filter(None, (*details, "\n".join(answer))))
+
+
+def next_lines(command: str, sheet: FactSheet) -> list[str]:
+    """The command to type. There is none if it would only print the log that the sheet quotes."""
+    return [] if not command or (reads_log(command) and quotes_logs(sheet)) else [f"NEXT:  {command}"]
+
+
+@contextmanager
+def beside_sheet(has_sheet: bool) -> Iterator[None]:
+    """In this block, an answer with a sheet has the width of the sheet, also in a file."""
+    token = _columns.set(SHEET_COLUMNS if has_sheet else COLUMNS)
+    try:
+        yield
+    finally:
+        _columns.reset(token)
+
+
+def with_sheet(above: Sequence[str], sheet: FactSheet, below: Sequence[str], *, verbose: bool, taken: int = 0) -> str:
+    """The sheet between two parts of the answer, in the lines that they leave. Other lines of the screen are `taken`."""
+    if not sheet.cells:
+        return "\n".join((*above, *below))
+    screen_lines = _SCREEN_OF_ONE if len(sheet.members) == 1 else _SCREEN_OF_SEVERAL
+    room = screen_lines - taken - len(above) - len(below) - 2
+    lines = sheet_lines(sheet, min(width() or SHEET_COLUMNS, COLUMNS), None if verbose else room)
+    return "\n\n".join("\n".join(part) for part in (above, lines, below) if part)
+
+
+def findings_text(findings: Sequence[Finding], explained: Collection[str]) -> str:
+    """All findings for --verbose. The answer has the remedy of those that its cause explains."""
+    return findings_table([replace(one, remedy="") if one.code in explained else one for one in findings])
 
 
 def link_lines(links: Sequence[LinkState], said: str) -> Iterator[str]:
@@ -136,15 +201,13 @@ def warning_text(warning: Finding) -> str:
     return f"{kind.headline} ({warning.sentence})" if kind else warning.sentence
 
 
-def background_lines(background: Background) -> Iterator[str]:
-    """The symptoms, the past, what is sound, the log, the changed files, and what could not be read."""
+def background_lines(background: Background, *, has_sheet: bool) -> Iterator[str]:
+    """The symptoms and the past. A sheet also has the changed files, and what could not be read."""
     yield from labelled("SEEN", background.seen, 3)
     yield from labelled("PAST", "; ".join(background.recent), 3)
-    yield from labelled("FINE", ", ".join(background.fine), 1)
-    yield from labelled("LOG", background.log, 3)
-    if background.changed:
+    if background.changed and not has_sheet:
         yield from labelled("FILES", f"changed since etcd started: {background.changed}", 2)
-    if background.unread:
+    if background.unread and not has_sheet:
         yield from labelled("NOTE", f"doctor could not read {', nor '.join(background.unread)}", 2)
 
 
@@ -204,6 +267,7 @@ def as_data(
         "links": links_data(diagnosis.links),
         "unknown": [{"what": unknown.what, "why": unknown.why} for unknown in diagnosis.unknowns],
         **background_data(diagnosis.background),
+        "sheet": sheet_data(diagnosis.sheet),
         "installation": str(facts.installation) if facts.installation is not None else None,
         "data_dir": str(facts.data_dir) if facts.data_dir is not None else None,
         "looked_at": list(facts.looked_at),
@@ -222,7 +286,7 @@ def _steps(repair: Repair) -> list[Plain]:
 
 def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
     """The lines of one part of the answer; none for an empty `text`."""
-    room = min(width() or COLUMNS, COLUMNS) - len(_INDENT)
+    room = min(width() or _columns.get(), COLUMNS) - len(_INDENT)
     lines = wrapped(printable(from_here(text)), room) if text else []
     if len(lines) > most_lines and room + len(_INDENT) == COLUMNS:
         lines[most_lines - 1 :] = [f"{lines[most_lines - 1][: room - 4]} ..."]

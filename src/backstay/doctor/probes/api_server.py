@@ -12,16 +12,19 @@ from backstay.host import Host, UnitState
 from backstay.host.api_server_readiness import (
     ANSWER_SECONDS,
     BUSY_SECONDS,
+    CLOSED,
     DEFAULT_PORT,
     address_of,
     failed_checks,
+    failed_checks_in,
     is_working,
     settled_readiness,
 )
 from backstay.host.control_plane import API_SERVER, KUBELET
 from backstay.host.logs import Log
 from backstay.host.probe import Probe
-from backstay.recover.host.admin_kubeconfig import KubectlResult, try_kubectl
+from backstay.kube.api_server.client import Answer
+from backstay.recover.host.admin_kubeconfig import KubectlResult, readiness_with_credentials, try_kubectl, with_rights
 from backstay.runtime.clock import Clock
 
 
@@ -39,8 +42,14 @@ def with_answers(
         return None
     status = ready.result()
     server = replace(server, ready=None if isinstance(status, Unknown) else status)
-    seconds = BUSY_SECONDS if is_working(server.ready) else ANSWER_SECONDS
-    kubectl = probes.start("kubectl", lambda: try_kubectl(host, clock, seconds=seconds))
+    if server.ready in CLOSED and (address := _address(facts)) is not None:
+        answer = probes.start(
+            "the API server", lambda: readiness_with_credentials(host, *address, BUSY_SECONDS)
+        ).result()
+        if isinstance(answer, Answer):
+            server = replace(server, ready=answer.status, failed_checks=failed_checks_in(answer.text))
+    is_up = is_working(server.ready)
+    kubectl = probes.start("kubectl", lambda: _try_kubectl(host, clock, is_up=is_up))
     if not is_working(server.ready):
         server = _with_reasons(server, facts, probes, host)
     result = kubectl.result()
@@ -49,11 +58,21 @@ def with_answers(
     return replace(server, kubectl=result)
 
 
+def _try_kubectl(host: Host, clock: Clock, *, is_up: bool) -> KubectlResult | None:
+    """An API server that is still starting refuses everybody."""
+    result = try_kubectl(host, clock, seconds=BUSY_SECONDS if is_up else ANSWER_SECONDS)
+    if result is None:
+        return None
+    return with_rights(result, host, ANSWER_SECONDS) if is_up else result._replace(denial="")
+
+
 def _with_reasons(server: ApiServerFacts, facts: Facts, probes: Probes, host: Host) -> ApiServerFacts:
     reading = probes.start("the API server's log", lambda: api_server_log(host, server.unit), calls_program=True)
     starter = probes.start("the API server's unit", lambda: _starter_of(server, host), calls_program=True)
     address = _address(facts)
-    checks = failed_checks(*address) if address is not None and server.ready is not None else ()
+    checks = server.failed_checks
+    if not checks and address is not None and server.ready is not None:
+        checks = failed_checks(*address)
     log = reading.result()
     state = starter.result()
     return replace(

@@ -212,7 +212,7 @@ def _of_host(
     last = last if isinstance(answers, Unknown) else replace(last, api_server=answers)
     last = replace(last, vitals=known(signs.result_or_error()))
     losses = Probes(PROGRAM_SECONDS).start("the links to the other members", partial(peer_ports.losses, last))
-    last = replace(last, lost_connections=losses.result())
+    last = replace(log_files.with_last_end(last, host), lost_connections=losses.result())
     if isinstance(refused := refusal.result(), Refusal):
         last = replace(last, refusal=refused)
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.

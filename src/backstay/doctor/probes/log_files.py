@@ -7,15 +7,22 @@ all                         the file that --log-outputs or StandardOutput= names
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.vitals.log_events import EventKind
+from backstay.errors.unknown import Unknown
 from backstay.host import Host
-from backstay.host.control_plane import API_SERVER
+from backstay.host.container_exit import last_exit
+from backstay.host.control_plane import API_SERVER, ETCD, KUBELET
 from backstay.host.discovery import Installation
 from backstay.host.logs import Log, parse_log
 from backstay.host.member.static_pod import ETCD_LOGS, POD_LOGS, read_pod_logs
 from backstay.host.probe import Probe
 from backstay.host.service_commands import show_log
+
+_LAST_END_SECONDS = 3.0
 
 
 def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:
@@ -24,6 +31,21 @@ def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:
     return probes.start(
         place, lambda: parse_log(place, host.journal(unit)), show_log(facts.services, unit), calls_program=True
     )
+
+
+def with_last_end(facts: Facts, host: Host) -> Facts:
+    """Add what the runtime and the kubelet say about an etcd that is down, or has restarted. No rule needs it."""
+    etcd = facts.installation
+    has_restarted = any(member.events(EventKind.CRASH, EventKind.STOP) for member in facts.vitals if member.is_local)
+    if etcd is None or not facts.has_own_etcd or (facts.serves and not has_restarted):
+        return facts
+    probes = Probes(_LAST_END_SECONDS)
+    ended = probes.start("how etcd's container has ended", lambda: last_exit(host, etcd, ETCD))
+    if etcd.manifest is not None and facts.kubelet_log is None:
+        log = probes.start("the kubelet's journal", lambda: parse_log(KUBELET, host.journal(KUBELET))).result()
+        facts = replace(facts, kubelet_log=None if isinstance(log, Unknown) else log)
+    found = ended.result()
+    return replace(facts, last_exit=None if isinstance(found, Unknown) else found)
 
 
 def api_server_log(host: Host, unit: str) -> Log | None:

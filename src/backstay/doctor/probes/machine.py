@@ -82,6 +82,7 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
         installation=found.chosen,
         data_dir=data_dir or (database.parent if database is not None else None),
         unreadable=tuple(filter(is_closed, suspects)),
+        lacks_credentials=options is not None and _is_missing(options.credentials.cert),
         services=manager_of(host.root),
         addresses=host.addresses(),
         has_other_cgroup_driver=bool(found.chosen and found.chosen.manifest) and _has_other_cgroup_driver(host),
@@ -239,6 +240,10 @@ def is_closed(path: Path) -> bool:
     except (OSError, ValueError) as problem:
         return isinstance(problem, PermissionError)
     return False
+
+
+def _is_missing(path: str) -> bool:
+    return bool(path) and not os.path.lexists(path) and not is_closed(Path(path))
 
 
 def masked_unit(host: Host) -> Path | None:

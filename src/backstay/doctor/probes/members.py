@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from backstay import errors
+from backstay.cluster.port_probe import Reach, try_ports
 from backstay.doctor.cluster_state import members_of
 from backstay.doctor.facts import Answer, Facts, LiveFacts, OtherEtcd, Peer, StoredFacts
 from backstay.doctor.probes import machine
@@ -66,7 +67,8 @@ def ask(options: ConnectionOptions, clock: Clock, check: HealthCheck | None = No
     try:
         healths = check(options, clock)
     except BackstayError as problem:  # our own credentials are wrong
-        return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
+        return LiveFacts(tuple(_if_listening(EndpointHealth(one, problem=problem)) for one in options.endpoints))
+    healths = tuple(_if_listening(health) for health in healths)
     answers = [answer for health in healths if (answer := _answer(str(health.endpoint), health, options, clock))]
     asked = {health.status.header.member_id for health in healths if health.status is not None}
     listed = [member for answer in answers[:1] for member in answer.members]
@@ -78,6 +80,18 @@ def ask(options: ConnectionOptions, clock: Clock, check: HealthCheck | None = No
         healths += check(replace(options, endpoints=others), clock)
     was_late = clock.monotonic() - begun >= LATE_SECONDS and all(health.status for health in healths)
     return LiveFacts(healths, tuple(answers), was_late=was_late)
+
+
+def _if_listening(health: EndpointHealth) -> EndpointHealth:
+    """Unusable credentials fail before any connection. They matter only if a program listens at the endpoint."""
+    is_own_fault = isinstance(health.problem, errors.CredentialsUnreadable | errors.CredentialsInvalid)
+    if not is_own_fault or health.endpoint.is_unix:
+        return health
+    url = str(health.endpoint)
+    attempt = try_ports([url], resolves_like_etcd=True).get(url)
+    if attempt is None or attempt.reach is Reach.ACCEPTED:
+        return health
+    return replace(health, problem=errors.ENDPOINT_UNREACHABLE.error(f"cannot connect to {url}", why=attempt.why))
 
 
 def without_answer(options: ConnectionOptions, why: str) -> LiveFacts:

@@ -24,6 +24,7 @@ from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Reading, period_until, reading_of
 from backstay.doctor.vitals.episodes import REPEATS
 from backstay.doctor.vitals.history import periods_of
+from backstay.doctor.vitals.load import Load, load_of
 from backstay.doctor.vitals.log_events import Event, EventKind, RecentLog, read_events
 from backstay.doctor.vitals.member import HOUR, STALL_SECONDS, USUAL_HEARTBEAT_SECONDS, Observation, Vitals
 from backstay.errors import BackstayError
@@ -163,16 +164,19 @@ def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
     """Choose the endpoint that leads to this member. The one that was given may be a proxy in front of all members."""
     for endpoint in target.options.endpoints:
         chosen = target._replace(options=target.options.only(endpoint))
-        if (reading := _read_metrics(chosen, clock)) is not None:
+        if (metrics := _read_metrics(chosen, clock)) is not None:
+            reading, load = metrics
             periods = tuple(periods_of(facts.samples, target.vitals.id, reading))
-            return chosen._replace(vitals=replace(target.vitals, reading=reading, periods=periods))
+            return chosen._replace(vitals=replace(target.vitals, reading=reading, load=load, periods=periods))
     return target._replace(options=target.options.only(target.answered))
 
 
-def _read_metrics(target: _Target, clock: Clock) -> Reading | None:
+def _read_metrics(target: _Target, clock: Clock) -> tuple[Reading, Load] | None:
     with contextlib.suppress(BackstayError, ValueError):
         page = read_page(target.options, target.metrics or target.options.endpoints[0], "/metrics", _ANSWER_SECONDS)
-        return reading_of(Metrics(page), target.vitals.id, clock.now().timestamp())
+        metrics = Metrics(page)
+        if (reading := reading_of(metrics, target.vitals.id, clock.now().timestamp())) is not None:
+            return reading, load_of(metrics)
     return None
 
 
@@ -196,9 +200,10 @@ def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: 
     )
     if seconds == WATCH_SECONDS and pids:
         observation = replace(observation, processor_wait=waited / (time.monotonic() - begun))
-    if seconds and member.reading is not None and (reading := _read_metrics(target, clock)) is not None:
+    if seconds and member.load is not None and (metrics := _read_metrics(target, clock)) is not None:
+        reading, load = metrics
         observation = replace(observation, period=period_until(reading, member.reading))
-        member = replace(member, reading=reading)
+        member = replace(member, reading=reading, load=load, watched_load=load - member.load)
     return target._replace(vitals=replace(member, observation=observation, now=clock.now().timestamp()))
 
 

@@ -12,6 +12,9 @@ from pathlib import Path
 from backstay.cluster.certificates.inspect import CertificatePaths, read
 from backstay.doctor.facts import Facts, LiveFacts
 from backstay.doctor.probes import machine, members, vitals
+from backstay.doctor.probes.log_files import with_last_end
+from backstay.doctor.sheet.cells import Cell, Row
+from backstay.doctor.sheet.collector import sheet_of
 from backstay.doctor.vitals.history import Sample
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
@@ -51,12 +54,12 @@ def gather_for_watch(options: ConnectionOptions, samples: tuple[Sample, ...], ho
     return replace(facts, certificates=(*facts.certificates, *own), vitals=vitals.take_vitals(facts, host, clock))
 
 
-def last_words(facts: Facts, host: Host) -> str:
-    """How the etcd of this host has ended; empty if it runs, or if that is unknown."""
-    if facts.installation is None or facts.etcd_processes:
-        return ""
-    log = read_log_in_time(host, facts.installation)
-    return "" if log is None else log.last_words
+def marked_facts(facts: Facts, host: Host) -> list[Cell]:
+    """The unusual facts of doctor's sheet, for an alert. The log and the runtime are asked only now."""
+    if facts.installation is not None and not facts.etcd_processes:
+        facts = replace(facts, log=read_log_in_time(host, facts.installation))
+    # The watch asks neither kubectl nor the API server.
+    return [cell for cell in sheet_of(with_last_end(facts, host)).marked if cell.row is not Row.API_SERVER]
 
 
 def compare_members(facts: Facts, state: Path, clock: Clock) -> HashHistory:

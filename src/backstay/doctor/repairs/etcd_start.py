@@ -6,11 +6,13 @@ answer, or cannot be examined is a reason to wait, and a message from before the
 
 from __future__ import annotations
 
+import re
 from datetime import datetime
 
 from backstay.doctor.chain import Role
 from backstay.doctor.diagnosis import NONE, Diagnosis
 from backstay.doctor.facts import Facts
+from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.subjects.api_server import describe
 from backstay.doctor.subjects.tls import PEER_CERTIFICATE_WRONG
 from backstay.errors.unknown import Unknown
@@ -23,6 +25,8 @@ _CAUSES_DURING_START = (
     *("quorum-lost", "member-unreachable", "deadline-exceeded", "api-server-not-ready", "mount-silent"),
 )
 """The causes that doctor may name while everything is starting as it should."""
+_WORD = re.compile(r"[\w./-]{4,}")
+"""The name of a flag, a path, an address or a value."""
 
 
 def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False) -> bool:
@@ -65,15 +69,31 @@ def why_api_server_fails(facts: Facts) -> str:
     return "" if server is None or is_working(server.ready) else describe(server)
 
 
-def has_other_reason(facts: Facts, diagnosis: Diagnosis) -> bool:
+def has_other_reason(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: datetime) -> bool:
     """Whether something else is known to keep the repaired program from working. An undo would then only add a second fault.
 
-    That is a proven cause, a program that nothing has started, or an etcd that is still starting.
+    That is a proven cause, a program that nothing has started, an etcd that is still starting, or an error `since` the repair
+    that is about something else.
     """
+    if _fails_for_something_else(facts, diagnosis, repair, since):
+        return True
     if facts.blocked is not None or (facts.etcd_processes and not facts.serves):
         return True
     is_unexplained = diagnosis.fault is not None and diagnosis.fault.role in (Role.SYMPTOM, Role.TIMEOUT)
     return not (is_unexplained and diagnosis.decision)
+
+
+def _fails_for_something_else(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: datetime) -> bool:
+    """Whether the program has ended with an error that names nothing of the repair. A timeout may be due to anything."""
+    log = facts.api_server.log if facts.serves and facts.api_server is not None else facts.log
+    if not isinstance(log, Log) or diagnosis.fault is None or diagnosis.fault.role is not Role.SYMPTOM:
+        return False
+    error = log.since(since.replace(microsecond=0)).last_words
+    lines = repair.diff.splitlines()
+    changed = " ".join(
+        line[1:] for line in lines if line.startswith(("+", "-")) and not line.startswith(("+++", "---"))
+    )
+    return bool(error and changed) and not any(word.strip("-") in error for word in _WORD.findall(changed))
 
 
 def waits_for_other_host(facts: Facts, diagnosis: Diagnosis) -> bool:

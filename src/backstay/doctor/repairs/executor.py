@@ -241,7 +241,8 @@ class Executor:
             ):
                 verdict = RepairResult.APPLIED
                 proof = f"etcd serves, but the API server is not ready: {why}"
-            if verdict is RepairResult.APPLIED and repair.has_way_back and not has_other_reason(facts, diagnosis):
+            is_in_doubt = verdict is RepairResult.APPLIED and repair.has_way_back
+            if is_in_doubt and not has_other_reason(facts, diagnosis, repair, began):
                 verdict = RepairResult.UNDONE
         _log.info("the repair `%s`: %s", repair.title, proof)
         if verdict is RepairResult.UNDONE:

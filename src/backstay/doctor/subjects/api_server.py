@@ -15,12 +15,13 @@ from backstay.doctor.facts import ApiServerFacts, Facts
 from backstay.doctor.repairs.settings import Draft
 from backstay.doctor.repairs.steps import Repair, RestartPod, RestartUnit, WriteFile, free_name
 from backstay.doctor.rule import Advice, Decision, check, rule
+from backstay.doctor.subjects import administrators
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
-from backstay.host.api_server_readiness import describe_answer, is_working
+from backstay.host.api_server_readiness import CLOSED, describe_answer, is_working
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET
 from backstay.host.discovery import HostFiles, Installation, static_pod, systemd
 from backstay.host.discovery.pod_manifest import read_pod
@@ -81,9 +82,16 @@ def readiness(facts: Facts) -> Iterator[Finding]:
         yield CHECK_NOT_RUN.at("API server", server.settings.why, remedy=remedy)
     elif not is_working(server.ready) or not server.is_running:
         yield API_SERVER_NOT_READY.at("API server", describe(server))
+    elif server.kubectl is not None and server.kubectl.denial:
+        yield from administrators.refusals(facts)
     elif server.why_kubectl_fails:
         task = _FIND_THE_SERVER if _kubectl_reaches_a_server(facts) else _REPAIR_THE_WAY
         yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=task)
+    elif server.ready in CLOSED and server.kubectl is None:
+        why = f"it refuses doctor with HTTP status {server.ready}, and no kubeconfig of this host gets an answer"
+        remedy = advice("ask it with your own credentials: `{}`", suggest(READ_ONLY, "kubectl get --raw /readyz"))
+        found = CHECK_NOT_RUN.at("whether the API server is ready", why, remedy=remedy)
+        yield replace(found, severity=Severity.WARNING)
 
 
 def _missing_manifest(facts: Facts) -> Iterator[Finding]:
@@ -301,6 +309,12 @@ def _summary(facts: Facts) -> str:
 )
 def not_ready(facts: Facts, proof: Finding) -> Advice:
     """Show the API server's log."""
-    unit = facts.api_server.unit if facts.api_server is not None else ""
-    look = show_log(facts.services, unit) if unit else service.pod_log(facts, API_SERVER)
+    server = facts.api_server
+    assert server is not None
+    if server.unit:
+        look = show_log(facts.services, server.unit)
+    elif server.log is not None:
+        look = suggest(READ_ONLY, "sudo tail -n 30 {}", server.log.place)
+    else:
+        look = service.pod_log(facts, API_SERVER)
     return Decision("wait a minute if etcd has just started; else correct what the API server's log shows", look)

@@ -62,10 +62,9 @@ POD_NOT_STARTED = declare(
 ENDED_FROM_OUTSIDE = declare(
     "ended-from-outside",
     Severity.ERROR,
-    "Another program stops etcd within minutes of each start. The usual reasons are a failed probe of the kubelet, the start "
-    "timeout of systemd, and a wrong cgroup driver.",
-    "read `journalctl -u kubelet`, or the journal of etcd's unit, to see what stops etcd; if a large database starts slowly, "
-    "allow more time in the startup probe or in TimeoutStartSec=",
+    "Another program stops etcd within minutes of each start.",
+    "correct what doctor's row `supervisor` shows; if a large database starts slowly, allow more time in the startup probe or "
+    "in TimeoutStartSec=",
 )
 CGROUPS_UNSUITABLE = declare(
     "cgroups-unsuitable",

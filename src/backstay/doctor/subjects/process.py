@@ -55,7 +55,7 @@ PROCESS_STOPPED = declare(
 CREDENTIALS_REFUSED = declare(
     "credentials-refused",
     Severity.ERROR,
-    "etcd answers, but the TLS handshake or the login fails with the credentials that doctor uses.",
+    "etcd's port is open, but the credentials that doctor uses fail.",
     "run `sudo backstay doctor`, so that doctor can read etcd's TLS keys; or name other credentials with --cacert, --cert and "
     "--key, or with --user",
 )
@@ -233,7 +233,9 @@ def _why_down(facts: Facts) -> str:
         return f"etcd does not run. Its log {'was not found' if facts.log is None else 'is unreadable'}, so the reason is unknown"
     if error := facts.log.last_error:
         return f"etcd does not run, and doctor does not know the reason. Its last error: {error}"
-    return "etcd does not run. Its log has no error, so it was probably stopped"
+    if not facts.log.lines and not facts.log.has_served:
+        return "etcd does not run, and its log is empty"
+    return "etcd does not run, and its log has no error"
 
 
 @rule(Link.PROCESS, "etcd-not-running", ETCD_NOT_RUNNING, role=Role.SYMPTOM, summary=_why_down)
@@ -344,7 +346,10 @@ command_failed = manual(
 def credentials_refused(facts: Facts, proof: Finding) -> Advice:
     """Ask for the password, or for other certificates. The files of etcd can be read without either."""
     healths = facts.live.healths if facts.live is not None else ()
-    if any(isinstance(health.problem, errors.CredentialsUnreadable) for health in healths) or facts.unreadable:
+    unreadable = [health.problem for health in healths if isinstance(health.problem, errors.CredentialsUnreadable)]
+    if any(isinstance(problem.__cause__, FileNotFoundError) for problem in unreadable):  # sudo would not help
+        return Decision("put the missing file back, or name other credentials with --cacert, --cert and --key")
+    if unreadable or facts.unreadable:
         return Decision(proof.remedy, service.DOCTOR)
     if not any(isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths):
         look = service.etcd_log(facts) if facts.data_dir is not None else NO_COMMAND

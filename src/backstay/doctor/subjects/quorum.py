@@ -20,6 +20,7 @@ from backstay.host.discovery import Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.host.logs import Log
 from backstay.https.loopback import is_loopback
+from backstay.recover.host.new_host import is_new
 from backstay.text.plural import plural
 from backstay.text.values import hex_id
 from backstay.verdict.membership import have_equal_hashes, serve_together, serving_clusters, with_equal_data
@@ -304,6 +305,9 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
     """Whether the member runs can only be seen on its own host."""
     is_local = facts.options is not None and all(is_loopback(endpoint.host) for endpoint in facts.options.endpoints)
     if is_local and facts.repositories and facts.installation is None and facts.own_answer is None:
+        if _has_lost_its_files(facts):
+            why = "this host has backups, but etcd and its certificates are gone, as after `kubeadm reset`"
+            return suggest(OWN, "sudo backstay recover", note=why)
         return Decision(
             "start the etcd of backstay.toml as usual, and run doctor again: it then compares the data with the backups"
         )
@@ -311,6 +315,11 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
         "no program answers on the port that doctor has tried: find the port of etcd",
         suggest(READ_ONLY, "sudo ss -ltnp"),
     )
+
+
+def _has_lost_its_files(facts: Facts) -> bool:
+    """Whether the kubelet has no manifest, and backstay.toml names certificates that no longer exist."""
+    return facts.discovery is not None and is_new(facts.discovery) and facts.lacks_credentials
 
 
 def _look_at_silent_member(facts: Facts) -> Decision | None:

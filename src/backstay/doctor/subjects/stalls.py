@@ -18,7 +18,7 @@ from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.member import Vitals
 from backstay.doctor.vitals.symptoms import Sign
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import NO_COMMAND, READ_ONLY, Command, advice, on_host, suggest
+from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, on_host, suggest
 from backstay.https.loopback import is_loopback
 
 ETCD_CRASHES = declare(
@@ -58,7 +58,7 @@ ETCD_UNSTABLE = declare(
     "etcd-unstable",
     Severity.WARNING,
     "etcd serves, but is slow, unstable or near a limit, and doctor does not know why.",
-    "compare these times with etcd's logs, and with what else ran on the hosts and in the network",
+    "begin with the facts that doctor marks with !",
 )
 RECENT_STALL = declare(
     "recent-stall",
@@ -97,8 +97,7 @@ _LOOKS = {
     Cause.NETWORK: suggest(READ_ONLY, "ss -tin"),
 }
 REMEDIES = {
-    Sign.RESTARTS: "find out what ends etcd: a failed probe of the kubelet, a timeout of systemd, a script, or an old process that "
-    "holds its ports; the journal of the kubelet or of etcd's unit shows that",
+    Sign.RESTARTS: "find out what ends etcd: doctor shows it in the rows `supervisor` and `last end`",
     Sign.OPEN_FILES: "restart the client that keeps so many connections open, or raise etcd's limit (LimitNOFILE=); near that "
     "limit, etcd accepts no connection",
 }
@@ -137,6 +136,8 @@ def _rule_for(cause: Cause) -> Rule:
     def advise(facts: Facts, proof: Finding) -> Advice:
         if (member := ailment(facts).member) is None:
             look = next((look_at(own, cause) for own in facts.vitals if own.is_local), NO_COMMAND)
+            if look and ailment(facts).sign is Sign.REQUESTS and not facts.sync_seconds and facts.examined_hosts == 1:
+                look = suggest(OWN, "sudo backstay doctor --probe", note="this measures the disk")
             return Decision(advice("{}{}", recovery.doctor_first(facts), proof.remedy), look)
         look = look_at(member, cause)
         if member.is_local or is_loopback(member.host):

@@ -9,8 +9,8 @@ from typing import Any
 
 from backstay.etcd.metrics_page import Metrics
 
-_SYNCS = "etcd_disk_wal_fsync_duration_seconds"
-_ROUND_TRIPS = "etcd_network_peer_round_trip_time_seconds"
+SYNCS = "etcd_disk_wal_fsync_duration_seconds"
+ROUND_TRIPS = "etcd_network_peer_round_trip_time_seconds"
 _DISCONNECTS = "etcd_network_disconnected_peers_total"
 _CALLS = "grpc_server_started_total"
 _ANSWERS = "grpc_server_handled_total"
@@ -129,11 +129,11 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
         return None
     answered = _by_method(metrics, _ANSWERS)
     counters = Counters(
-        syncs=metrics.count(f"{_SYNCS}_count"),
-        sync_milliseconds=round(1000 * metrics.total(f"{_SYNCS}_sum")),
-        syncs_over_100ms=metrics.count_above(_SYNCS, 0.1),
-        syncs_over_250ms=metrics.count_above(_SYNCS, 0.25),
-        syncs_over_1s=metrics.count_above(_SYNCS, 1),
+        syncs=metrics.count(f"{SYNCS}_count"),
+        sync_milliseconds=round(1000 * metrics.total(f"{SYNCS}_sum")),
+        syncs_over_100ms=metrics.count_above(SYNCS, 0.1),
+        syncs_over_250ms=metrics.count_above(SYNCS, 0.25),
+        syncs_over_1s=metrics.count_above(SYNCS, 1),
         commits_over_1s=metrics.count_above("etcd_disk_backend_commit_duration_seconds", 1),
         slow_requests=metrics.count("etcd_server_slow_apply_total"),
         sent_bytes=metrics.count("etcd_network_client_grpc_sent_bytes_total"),
@@ -144,8 +144,8 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
         defragmentations=metrics.count("etcd_disk_backend_defrag_duration_seconds_count"),
         slow_round_trips={
             peer: count
-            for peer in metrics.label_values(f"{_ROUND_TRIPS}_count", "To")
-            if (count := metrics.count_above(_ROUND_TRIPS, 0.2, To=peer))
+            for peer in metrics.label_values(f"{ROUND_TRIPS}_count", "To")
+            if (count := metrics.count_above(ROUND_TRIPS, 0.2, To=peer))
         },
         disconnects={
             peer: metrics.count(_DISCONNECTS, Remote=peer) for peer in metrics.label_values(_DISCONNECTS, "Remote")
@@ -167,9 +167,7 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
         open_requests=dict(_by_method(metrics, _CALLS) - answered),
         open_files=metrics.count("process_open_fds"),
         most_files=metrics.count("process_max_fds"),
-        has_distant_peer=any(
-            _is_distant(peer, metrics) for peer in metrics.label_values(f"{_ROUND_TRIPS}_count", "To")
-        ),
+        has_distant_peer=any(_is_distant(peer, metrics) for peer in metrics.label_values(f"{ROUND_TRIPS}_count", "To")),
     )
 
 
@@ -190,5 +188,5 @@ def _by_method(metrics: Metrics, name: str, codes: tuple[str, ...] = ()) -> Coun
 
 
 def _is_distant(peer: str, metrics: Metrics) -> bool:
-    trips = metrics.count(f"{_ROUND_TRIPS}_count", To=peer)
-    return trips >= _MANY_ROUND_TRIPS and metrics.count_above(_ROUND_TRIPS, _DISTANT_SECONDS, To=peer) >= 0.95 * trips
+    trips = metrics.count(f"{ROUND_TRIPS}_count", To=peer)
+    return trips >= _MANY_ROUND_TRIPS and metrics.count_above(ROUND_TRIPS, _DISTANT_SECONDS, To=peer) >= 0.95 * trips

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from statistics import median
 
 from backstay.doctor.vitals.counters import Period, Reading
+from backstay.doctor.vitals.load import Load
 from backstay.doctor.vitals.log_events import Event, EventKind, RecentLog
 
 HOUR = 3600.0
@@ -55,6 +56,9 @@ class Vitals:
     """Whether it was examined on its own host."""
     heartbeat_seconds: float = USUAL_HEARTBEAT_SECONDS
     reading: Reading | None = None
+    load: Load | None = None
+    watched_load: Load | None = None
+    """What `load` has gained in the period of the `observation`."""
     periods: tuple[Period, ...] = ()
     """The time up to `reading`, oldest first."""
     observation: Observation = Observation()

@@ -82,11 +82,16 @@ def find_container(files: HostFiles, name: str) -> Installation | None:
 
 def first_process_of(files: HostFiles, name: str) -> int | None:
     """The id that docker has recorded for the first process of the container with this name; None unless that runs."""
-    for settings in (_read_if_present(files, path) for path in _settings_files(files)):
-        if _container(files, settings).name.lower() == name.lower() and _is_running(settings):
-            pid = mapping_of(settings.get("State")).get("Pid")
-            return pid if isinstance(pid, int) else None
-    return None
+    settings = settings_of(files, name)
+    pid = mapping_of(settings.get("State")).get("Pid")
+    return pid if isinstance(pid, int) and _is_running(settings) else None
+
+
+def settings_of(files: HostFiles, name: str) -> Mapping[str, object]:
+    """What docker has recorded about the container with this name; empty if there is none."""
+    found = (_read_if_present(files, path) for path in _settings_files(files))
+    named = [settings for settings in found if _container(files, settings).name.lower() == name.lower()]
+    return max(named, key=_is_running, default={})
 
 
 def find_program(files: HostFiles, program: str) -> ProgramContainer | None:

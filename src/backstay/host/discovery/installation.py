@@ -70,6 +70,7 @@ class Installation:
     `is_store`          whether such an etcd, or that of a unit, is `backstay serve`
     `store_keys`        the --encryption-config of a store that was started by hand
     `has_own_network`   whether that container cannot use the addresses of the host
+    `liveness_url`      the address that the kubelet asks to see whether a static pod is alive
     `is_enabled`        whether systemd starts its unit at boot
     `program`, `working_directory`, `open_files` (LimitNOFILE=), `service_type` (Type=), `output` (the log, if it is a file)
                         only for a unit
@@ -116,6 +117,7 @@ class Installation:
     start_command: str = ""
     is_store: bool = False
     store_keys: Path | None = None
+    liveness_url: str = ""
 
     @property
     def endpoint(self) -> str:

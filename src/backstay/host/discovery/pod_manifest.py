@@ -42,6 +42,8 @@ class Container:
     mounts: Sequence[Mount]
     user: str = ""
     group: str = ""
+    liveness_url: str = ""
+    """The address of its liveness probe, if that uses HTTP. Without a host, the kubelet asks the pod's address."""
 
     @property
     def program(self) -> str:
@@ -154,7 +156,18 @@ def _container(
         mounts=sorted(mounts, key=lambda mount: -len(mount.inside.rstrip("/"))),
         user=str(runs_as.get("runAsUser", "")),
         group=str(runs_as.get("runAsGroup", "")),
+        liveness_url=liveness_url(entry),
     )
+
+
+def liveness_url(container: Mapping[str, object]) -> str:
+    """The address of a container's liveness probe; empty unless that uses HTTP."""
+    request = mapping_of(mapping_of(container.get("livenessProbe")).get("httpGet"))
+    named = {port.get("name"): port.get("containerPort") for port in _mappings(container.get("ports"))}
+    port, host = request.get("port"), str(request.get("host", ""))
+    if isinstance(port, str):
+        port = named.get(port)
+    return f"http://{f'[{host}]' if ':' in host else host}:{port}" if isinstance(port, int) else ""
 
 
 def mapping_of(value: object) -> Mapping[str, object]:

@@ -13,6 +13,7 @@ from backstay.host.discovery.pod_manifest import Container, Pod, read_pod, versi
 
 OPENSHIFT_NAMESPACE = "openshift-etcd"
 
+_POD_LOGS = "/var/log/pods"
 _ANNOTATED_URLS = "kubeadm.kubernetes.io/etcd.advertise-client-urls"
 _EXPORT = re.compile(rb"^\s*export\s+", re.MULTILINE)
 _SOURCED = re.compile(r"(?:^|[\s;])(?:source|\.)\s+(/[\w./-]+)", re.MULTILINE)
@@ -48,14 +49,27 @@ def read_etcd(files: HostFiles, host_path: str, kind: InstallationKind) -> Insta
         paths=etcd_flags.paths(files, on_host),
         problem=choice.problem,
         told_in=files.last_with(sources, on_host.get("data-dir", host_path)),
-        unmounted=tuple(name for name, path in outside.items() if path is None) if container.sees_host else (),
+        unmounted=_unmounted(outside, container, files),
         user=container.user,
         group=container.group,
         typed=frozenset(typed),
         set_twice=tuple(sorted(typed.keys() & variables.keys())),
         settings_problem=settings_problem,
         sources=tuple(map(files.path, sources)),
+        liveness_url=container.liveness_url,
     )
+
+
+def _unmounted(outside: Mapping[str, str | None], container: Container, files: HostFiles) -> tuple[str, ...]:
+    """A container without any mount has its certificates in its image, and its data ends with it.
+
+    That holds once a kubelet has run it. Before, a manifest may only describe an etcd that runs without a container.
+    """
+    names = [name for name, path in outside.items() if path is None]
+    if container.sees_host:
+        return tuple(names)
+    has_run = bool(files.names(_POD_LOGS, "*etcd*"))
+    return tuple(name for name in names if has_run and name in ("data-dir", "wal-dir"))
 
 
 def read_api_server(files: HostFiles, host_path: str) -> Installation:

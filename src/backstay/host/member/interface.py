@@ -116,7 +116,13 @@ class HostMember(ABC):
         for path in (*paths, etcd.output):
             if path is not None and (tail := read_tail(path, lines)).lines:
                 return tail
-        return next((tail for tail in self._supervisor_logs(etcd, lines) if tail.lines), None)
+        empty_file = None
+        for tail in self._supervisor_logs(etcd, lines):
+            if tail.lines:
+                return tail
+            if tail.modified is not None:  # a program that crashes at once writes nothing
+                empty_file = tail
+        return empty_file
 
     @abstractmethod
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:

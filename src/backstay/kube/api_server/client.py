@@ -92,6 +92,13 @@ class ApiServer(Closing):
         self._own = threading.local()
         self._opened: list[http.client.HTTPConnection] = []
 
+    def hurried(self, seconds: float) -> ApiServer:
+        """Another client of the same server for a diagnosis: it waits only `seconds` for an answer, and never pauses."""
+        other = ApiServer(self.access, pause=lambda _: None, login=self._login)
+        other.seconds = seconds
+        other.repeats_after_timeout = False
+        return other
+
     def call(
         self, method: str, path: str, body: Any = None, *, content_type: str = _JSON, accept: str = _JSON
     ) -> Answer:

@@ -5,22 +5,34 @@ That is often the address of a load balancer or of kube-vip, which can be down a
 
 from __future__ import annotations
 
+import contextlib
 import socket
 import ssl
+from http import HTTPStatus
 from typing import NamedTuple
 
-from backstay.errors import BackstayError
+from backstay.errors import ApiForbidden, BackstayError
 from backstay.host import Host
-from backstay.host.api_server_readiness import BUSY_SECONDS, describe_answer, failed_checks_in, is_working
-from backstay.kube.api_server.client import ApiServer
-from backstay.kube.api_server.kubeconfig import read_access
+from backstay.host.api_server_readiness import BUSY_SECONDS, CLOSED, describe_answer, failed_checks_in, is_working
+from backstay.kube.api_server.client import Answer, ApiServer
+from backstay.kube.api_server.kubeconfig import Access, read_access
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 
 ADMIN_CONF = "/etc/kubernetes/admin.conf"
+SUPER_ADMIN_CONF = "/etc/kubernetes/super-admin.conf"
+ADMIN_BINDING = "kubeadm:cluster-admins"
+"""Since kubeadm 1.29, admin.conf has its rights from this ClusterRoleBinding."""
 BALANCER_SECONDS = 60.0
 """After a start, a balancer waits for several good health checks, and kube-vip for the lease of its earlier leader."""
 
+_KUBECONFIGS = (
+    ADMIN_CONF,
+    "/etc/rancher/rke2/rke2.yaml",
+    "/var/lib/k0s/pki/admin.conf",
+    "/etc/kubernetes/scheduler.conf",
+    "/etc/kubernetes/kubelet.conf",
+)
 _REFUSALS = (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationError)
 
 
@@ -32,6 +44,12 @@ class KubectlResult(NamedTuple):
     is_refused: bool = False
     failed_checks: tuple[str, ...] = ()
     """What /readyz reports as failed. Only an API server names checks, so the address leads to one."""
+    seconds: float = 0.0
+    denial: str = ""
+    """The words with which the API server refuses the administrator."""
+    is_authenticated: bool = True
+    has_binding: bool | None = None
+    """After a denial: whether `ADMIN_BINDING` exists; None if nobody may ask."""
 
     @property
     def problem(self) -> str:
@@ -43,21 +61,59 @@ def try_kubectl(
     host: Host, clock: Clock, *, patience: float = 0.0, seconds: float = BUSY_SECONDS
 ) -> KubectlResult | None:
     """Ask for up to `patience` seconds, and wait `seconds` for each answer. None if this user has no admin.conf to try."""
-    try:
-        access = read_access({}, file=host.path(ADMIN_CONF))
-    except BackstayError:
-        return None
-    if access.plugin is not None:  # a login program may wait for a person
+    if (access := _read(host, ADMIN_CONF)) is None:
         return None
     result = KubectlResult(access.server)
-    with ApiServer(access, {}, pause=lambda seconds: None) as server:
-        server.seconds = seconds
-        server.repeats_after_timeout = False
+    with ApiServer(access, {}).hurried(seconds) as server:
         for _ in poll(clock, timeout=patience, interval=1.0):
-            result = _ask(server)
+            begun = clock.monotonic()
+            result = _ask(server)._replace(seconds=clock.monotonic() - begun)
             if not result.why:
                 break
     return result
+
+
+def with_rights(result: KubectlResult, host: Host, seconds: float) -> KubectlResult:
+    """Add whether a working API server refuses the administrator. /readyz is open to everybody, so it does not show that."""
+    if result.why or (access := _read(host, ADMIN_CONF)) is None:
+        return result
+    answer = _get(access, "/api/v1/namespaces?limit=1", seconds)
+    if answer is None or answer.status != HTTPStatus.FORBIDDEN:
+        return result
+    master = _read(host, SUPER_ADMIN_CONF)
+    path = f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{ADMIN_BINDING}"
+    binding = _get(master, path, seconds) if master is not None else None
+    is_known = binding is not None and binding.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND)
+    return result._replace(denial=answer.message, has_binding=binding.is_success if binding and is_known else None)
+
+
+def readiness_with_credentials(host: Host, port: int, address: str, seconds: float) -> Answer | None:
+    """The answer of /readyz at an address of this machine, to the first client certificate of this host that it accepts."""
+    url = f"https://{f'[{address}]' if ':' in address else address}:{port}"
+    for file in _KUBECONFIGS:
+        access = _read(host, file)
+        if access is None or not access.certificate:
+            continue
+        # The server's certificate may lack this address. A client certificate gives nothing away, unlike a token.
+        own = Access(url, access.context, is_verified=False, certificate=access.certificate, key=access.key)
+        answer = _get(own, "/readyz", seconds)
+        if answer is not None and answer.status not in CLOSED:
+            return answer
+    return None
+
+
+def _read(host: Host, kubeconfig: str) -> Access | None:
+    try:
+        access = read_access({}, file=host.path(kubeconfig))
+    except BackstayError:
+        return None
+    return access if access.plugin is None else None  # a login program may wait for a person
+
+
+def _get(access: Access, path: str, seconds: float) -> Answer | None:
+    with contextlib.suppress(BackstayError), ApiServer(access, {}).hurried(seconds) as server:
+        return server.call("GET", path)
+    return None
 
 
 def _ask(server: ApiServer) -> KubectlResult:
@@ -66,7 +122,10 @@ def _ask(server: ApiServer) -> KubectlResult:
         answer = server.call("GET", "/readyz")
     except BackstayError as problem:
         is_refused = problem.__cause__ is None or isinstance(problem.__cause__, _REFUSALS)
-        return KubectlResult(address, problem.why or problem.what, is_refused)
+        result = KubectlResult(address, problem.why or problem.what, is_refused)
+        if isinstance(problem, ApiForbidden):
+            return result._replace(denial=problem.what, is_authenticated=False)
+        return result
     if is_working(answer.status):
         return KubectlResult(address)
     failed = failed_checks_in(answer.text)

@@ -10,6 +10,7 @@ from backstay.doctor.chain import Link, find_cause
 from backstay.doctor.diagnosis import NONE
 from backstay.doctor.link_states import LinkState, State, describe_down
 from backstay.doctor.rules import place_of
+from backstay.doctor.sheet.cells import FactSheet
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, stalls, tls
 from backstay.doctor.vitals.ailments import Ailment, Cause
 from backstay.errors.findings import Severity
@@ -30,8 +31,9 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.statefulset.connection import Volumes
+from backstay.remote.statefulset.pod_facts import data_cell, metrics_cells, pod_cells
 from backstay.remote.statefulset.pod_log import log_lines, read_pod_log
-from backstay.remote.statefulset.pod_status import conclude_from_status, row_from_status
+from backstay.remote.statefulset.pod_status import conclude_from_status, row_from_status, with_lost_data
 from backstay.remote.statefulset.replicas import with_missing_replicas
 from backstay.verdict.state import FIRST_REVISION, Data
 
@@ -73,7 +75,7 @@ def diagnose_statefulset(
 ) -> ClusterDiagnosis:
     """One answer for all pods."""
     if volumes.hosts.connected:
-        diagnosis = _diagnose_in_jobs(volumes, checks, login, skipped)
+        diagnosis = _diagnose_in_jobs(volumes, checks, login, skipped, now)
     else:
         diagnosis = _diagnose_without_jobs(volumes, skipped, now)
     diagnosis = with_missing_replicas(diagnosis, volumes.target, volumes.statefulset)
@@ -83,23 +85,31 @@ def diagnose_statefulset(
 
 
 def _diagnose_without_jobs(volumes: Volumes, skipped: tuple[str, ...], now: float) -> ClusterDiagnosis:
-    found = (_with_log(row_from_status(pod, volumes, now), volumes) for pod in volumes.hosts.names)
-    rows = [_with_log_first(row, volumes) if row.state == DOWN else row for row in found]
+    found = [_with_log(row_from_status(pod, volumes, now), volumes) for pod in volumes.hosts.names]
+    rows = [with_lost_data(row, found, volumes) for row in _with_pod_facts(found, volumes, now)]
     return with_stalls(conclude_from_status(rows), partial(_look_at_pod, volumes), skipped)
 
 
-def _with_log_first(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
-    """The decision of `row` only leads to a full diagnosis."""
-    looking = _with_look(row, volumes)
-    return replace(looking, decision=". For a full diagnosis, ".join(filter(None, (looking.decision, row.decision))))
+def _with_pod_facts(rows: Sequence[HostDiagnosis], volumes: Volumes, now: float) -> list[HostDiagnosis]:
+    """Add what the API server knows to the sheet, whose columns get the names of the pods."""
+    statefulset, pods = volumes.statefulset, {row.member: row.host for row in rows if row.member}
+    completed = []
+    for row in rows:
+        member = next((member for member in row.vitals if member.is_local), None)
+        of_job = (replace(cell, member=pods.get(cell.member, cell.member)) for cell in row.sheet.cells)
+        cells = [*pod_cells(statefulset, row.host, member, now), *of_job, *data_cell(statefulset, row.host)]
+        if row.host not in volumes.hosts.connected and row.vitals:
+            cells += metrics_cells(statefulset, row.host, now)
+        completed.append(replace(row, sheet=FactSheet.of(cells)))
+    return completed
 
 
 def _diagnose_in_jobs(
-    volumes: Volumes, checks: Sequence[str], login: Login, skipped: tuple[str, ...]
+    volumes: Volumes, checks: Sequence[str], login: Login, skipped: tuple[str, ...], now: float
 ) -> ClusterDiagnosis:
     names = tuple(check.name for check in CHECKS if check.name in checks)
     found = [_with_log(row, volumes) for row in _examine_pods(volumes, names, login, skipped)]
-    rows = tuple(_for_pod(with_removal(row, found), volumes) for row in found)
+    rows = tuple(_for_pod(with_removal(row, found), volumes) for row in _with_pod_facts(found, volumes, now))
     diagnosis = conclude(rows, volumes.target.option, unfinished_work(last_progress(volumes.hosts).values()))
     if diagnosis.cause == NONE and volumes.cronjob and all(row.revision == FIRST_REVISION for row in rows):
         return replace(

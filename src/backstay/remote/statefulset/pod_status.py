@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 
 from backstay import errors
-from backstay.doctor.subjects import disk, process
+from backstay.doctor.chain import Fault, Link, Role
+from backstay.doctor.subjects import disk, members, process
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import READ_ONLY, advice, suggest
@@ -14,10 +16,12 @@ from backstay.host.logs import parse_log
 from backstay.kube.safe_access import has_condition, mapping, text
 from backstay.remote.diagnosis import DOWN, ClusterDiagnosis, HostDiagnosis
 from backstay.remote.statefulset.connection import Volumes
+from backstay.remote.statefulset.pod_facts import EMPTY_DIR, IN_CONTAINER, place_of_data
 from backstay.remote.statefulset.pod_log import log_lines
 from backstay.remote.statefulset.workload import is_on_lost_node
 
-_CLIENT_PORT = 2379
+_WITHOUT_DATA = re.compile("has already been bootstrapped|tocommit.* is out of range")
+"""The words of an etcd that its cluster knows, but that has no log."""
 
 
 def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
@@ -42,19 +46,38 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
             fact += f" ({error})"
         return replace(row, state=DOWN, cause=process.ETCD_NOT_RUNNING.code, sentence=f"{fact}; {unseen}")
     is_ready = has_condition(pod or {}, "Ready")
-    where = (statefulset.namespace, name, _CLIENT_PORT, volumes.target.cluster_options)
     return replace(
         row,
         cause=disk.CHECKS_UNFINISHED.code,
         sentence=f"etcd runs, and its pod is {'ready' if is_ready else 'not ready'}; {unseen}",
         severity=Severity.WARNING if is_ready else Severity.ERROR,
-        decision=advice(
-            "{}. Or forward etcd's port, and run `backstay doctor --endpoints {}` with the credentials of a client",
-            problem.next_step or "remove that obstacle",
-            f"127.0.0.1:{_CLIENT_PORT}",
-        ),
-        next_command=suggest(READ_ONLY, "kubectl -n {} port-forward {} {}{}", *where),
         vitals=(Vitals(name=name, id=name, now=now, is_local=True),),
+    )
+
+
+def with_lost_data(row: HostDiagnosis, rows: Sequence[HostDiagnosis], volumes: Volumes) -> HostDiagnosis:
+    """The row of a pod whose data has ended with its predecessor, beside a majority that is ready.
+
+    A change of the template would replace the other pods too, and so lose all data.
+    """
+    statefulset = volumes.statefulset
+    place = place_of_data(statefulset, row.host)
+    ready = [other.host for other in rows if other.severity is not Severity.ERROR]
+    has_no_data = any(_WITHOUT_DATA.search(cell.text) for cell in row.sheet.cells)
+    if row.state != DOWN or place not in (EMPTY_DIR, IN_CONTAINER) or not has_no_data or 2 * len(ready) <= len(rows):
+        return row
+    where = (statefulset.namespace, ready[0], statefulset.container["name"], volumes.target.cluster_options)
+    return replace(
+        row,
+        cause=members.no_data.cause,
+        sentence=f"this member has lost its data, which is {place}",
+        decision=advice(
+            "restart no other pod, and save a snapshot. Then replace this member: set the updateStrategy OnDelete and "
+            "--initial-cluster-state=existing, run etcdctl's member remove and member add in {}, and delete only the pod {}",
+            ready[0],
+            row.host,
+        ),
+        next_command=suggest(READ_ONLY, "kubectl -n {} exec {} -c {}{} -- etcdctl member list", *where),
     )
 
 
@@ -68,5 +91,6 @@ def conclude_from_status(rows: Sequence[HostDiagnosis]) -> ClusterDiagnosis:
         decision=first.decision,
         next_command=first.next_command,
         severity=first.severity,
+        fault=Fault(link=Link.PROCESS, role=Role.SYMPTOM),
         hosts=tuple(rows),
     )

@@ -1,0 +1,121 @@
+"""The fact sheet of `doctor` on a screen, and as data."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterator, Sequence
+from itertools import groupby, zip_longest
+from typing import NamedTuple
+
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import from_here
+from backstay.cli.output.tables import printable
+from backstay.doctor.sheet.cells import Cell, FactSheet, Row
+
+NOT_READ = "not read"
+
+_MARK = "! "
+_LABEL = max(map(len, Row)) + 1
+_NARROWEST_COLUMN = 16
+_CUT = " ..."
+
+
+class _Detail(NamedTuple):
+    """How many lines a marked cell gets, and how many another one. Without `has_usual`, a long row shows fewer usual cells."""
+
+    marked: int
+    usual: int
+    has_usual: bool = True
+
+
+_DETAILS = (_Detail(4, 2), _Detail(3, 2), _Detail(3, 1), _Detail(2, 1), _Detail(3, 1, False), _Detail(2, 1, False))
+_LEAST = _Detail(1, 1, has_usual=False)
+_ALL = _Detail(99, 99)
+
+
+def sheet_lines(sheet: FactSheet, columns: int, most_lines: int | None) -> list[str]:
+    """The sheet in as much detail as fits. Without `most_lines`, nothing is cut."""
+    if most_lines is None:
+        return list(_lines(sheet, columns, _ALL))
+    for detail in _DETAILS:
+        if len(lines := list(_lines(sheet, columns, detail))) <= most_lines:
+            return lines
+    return list(_lines(sheet, columns, _LEAST))
+
+
+def sheet_data(sheet: FactSheet) -> list[Plain]:
+    """A cell for each row and member. `text` is null if it could not be read."""
+    cells = {(one.row, one.member): one for one in sheet.cells}
+    data: list[Plain] = []
+    for row in Row:
+        for member in sheet.members:
+            cell = cells.get((row, member))
+            text, is_marked = (None, False) if cell is None else (cell.text, cell.is_marked)
+            data.append({"row": str(row), "member": member, "text": text, "marked": is_marked})
+    return data
+
+
+def _lines(sheet: FactSheet, columns: int, detail: _Detail) -> Iterator[str]:
+    members = sheet.members
+    column = (columns - _LABEL) // max(1, len(members))
+    is_table = len(members) > 1 and column >= _NARROWEST_COLUMN and all(len(name) < column - 2 for name in members)
+    if is_table:
+        yield _line("", "".join(f"  {name}".ljust(column) for name in members))
+    unread = [row for row in Row if not sheet.cells_in(row)]
+    for row in Row:
+        cells = sheet.cells_in(row)
+        if not cells:
+            continue
+        lines = _side_by_side(cells, members, column, detail) if is_table else []
+        lines = lines or _one_below_another(cells, members, columns - _LABEL, detail)
+        for number, line in enumerate(lines):
+            yield _line(row if number == 0 else "", line)
+    if unread:
+        for number, line in enumerate(_wrapped(", ".join(unread), columns - _LABEL, _ALL.usual, is_marked=False)):
+            yield _line(NOT_READ if number == 0 else "", line)
+
+
+def _line(label: str, text: str) -> str:
+    return f"{label:<{_LABEL}}{text}".rstrip()
+
+
+def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, detail: _Detail) -> list[str]:
+    """The row as a part of the table; empty if it has one fact, or if a marked cell would be cut."""
+    if len({(one.text, one.is_marked) for one in cells}) == 1 and len(cells[0].text) > column - 3:
+        return []
+    by_member = {one.member: one for one in cells}
+    blocks = []
+    for member in members:
+        cell = by_member.get(member)
+        if cell is None:
+            blocks.append([f"  {NOT_READ}"])
+            continue
+        most_lines = min(detail.marked, 2) if cell.is_marked else detail.usual
+        block = _wrapped(cell.text, column - 1, most_lines, is_marked=cell.is_marked)
+        if block[-1].endswith(_CUT) and (cell.is_marked or detail is _ALL):
+            return []
+        blocks.append(block)
+    return ["".join(part.ljust(column) for part in parts) for parts in zip_longest(*blocks, fillvalue="")]
+
+
+def _one_below_another(cells: Sequence[Cell], members: Sequence[str], room: int, detail: _Detail) -> list[str]:
+    """Members with the same fact share its lines."""
+    if not detail.has_usual:
+        cells = [one for one in cells if one.is_marked] or cells[:1]
+    lines = []
+    ordered = sorted(cells, key=lambda one: (not one.is_marked, one.text))
+    for (is_marked, text), alike in groupby(ordered, key=lambda one: (one.is_marked, one.text)):
+        names = [one.member for one in alike]
+        owner = "all: " if len(names) == len(members) else f"{', '.join(names)}: "
+        most_lines = detail.marked if is_marked else detail.usual
+        lines += _wrapped(text if len(members) == 1 else owner + text, room, most_lines, is_marked=is_marked)
+    return lines
+
+
+def _wrapped(text: str, room: int, most_lines: int, *, is_marked: bool) -> list[str]:
+    room -= len(_MARK)
+    lines = textwrap.wrap(printable(from_here(text)), room, break_on_hyphens=False)
+    if len(lines) > most_lines:
+        kept = lines[most_lines - 1][: room - len(_CUT)].rstrip(" ;,")
+        lines[most_lines - 1 :] = [kept + _CUT]
+    return [(_MARK if is_marked and number == 0 else "  ") + line for number, line in enumerate(lines)]

@@ -1,0 +1,185 @@
+"""The rows of the members: their answers, their addresses, and the connections between them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from statistics import median
+
+from backstay.cluster.port_probe import LOSS_ATTEMPTS
+from backstay.doctor.facts import Answer, Facts, Peer
+from backstay.doctor.sheet.cells import Cell, CellDraft, Row, quoted, seconds_text
+from backstay.doctor.vitals.episodes import REPEATS
+from backstay.doctor.vitals.member import Vitals
+from backstay.doctor.vitals.symptoms import Sign, find_symptoms
+from backstay.errors.unknown import Unknown
+from backstay.etcd.connection_options import share_an_endpoint
+from backstay.etcd.health import LAG_LIMIT, EndpointHealth
+from backstay.etcd.messages.results import AlarmType, MemberStatus
+from backstay.https.loopback import is_loopback
+from backstay.text.plural import counted
+from backstay.text.values import hex_id
+from backstay.verdict.state import ClusterState, MemberState
+
+_SHORT_ID = 6
+
+
+def own_name(facts: Facts) -> str:
+    """The name of this host's member; empty if it has none."""
+    local = (member.name for member in facts.vitals if member.is_local)
+    name = facts.installation.name if facts.installation is not None and facts.has_own_etcd else ""
+    return next(local, name)
+
+
+def is_own_host(facts: Facts) -> bool:
+    """Whether doctor has looked for an etcd on this host, and none has answered."""
+    healths = facts.live.healths if facts.live is not None else ()
+    is_asked_here = all(is_loopback(health.endpoint.host) for health in healths)
+    return facts.discovery is not None and facts.own_answer is None and is_asked_here
+
+
+def name_of(health: EndpointHealth, facts: Facts, own: str) -> str:
+    """The column of an endpoint."""
+    url = [str(health.endpoint)]
+    if facts.has_own_etcd and facts.installation is not None and share_an_endpoint(url, facts.installation.client_urls):
+        return own
+    member_id = health.status.header.member_id if health.status is not None else None
+    for member in facts.live.members if facts.live is not None else ():
+        if member.member_id == member_id or (member_id is None and share_an_endpoint(url, member.client_urls)):
+            return member.name or hex_id(member.member_id)
+    for peer in facts.peers:
+        if peer.url and share_an_endpoint(url, [peer.url]):
+            return peer.name
+    is_only = facts.live is not None and len(facts.live.healths) == 1
+    return own if is_only and is_own_host(facts) else f"{health.endpoint.host}:{health.endpoint.port}"
+
+
+def member_cells(facts: Facts, own: str) -> Iterator[Cell]:
+    """The members that were asked, and those that only this host's files name."""
+    clusters = {answer.cluster_id for answer in facts.peer_answers}
+    if facts.live is not None:
+        clusters |= {status.header.cluster_id for _, status in facts.live.statuses}
+    for health in facts.live.healths if facts.live is not None else ():
+        name = name_of(health, facts, own)
+        yield from _answer(health, name, facts).cells(Row.ETCD, name, is_local=name == own)
+        header = health.status.header if health.status is not None else None
+        ids = (header.member_id, header.cluster_id) if header is not None else (0, 0)
+        address = _address(f"{health.endpoint.host}:{health.endpoint.port}", *ids, are_apart=len(clusters) > 1)
+        yield from address.cells(Row.ADDRESS, name, is_local=name == own)
+    listed = facts.live.members if facts.live is not None and facts.serves else ()
+    for peer in facts.peers:
+        if listed and not peer.listens and all(member.name != peer.name for member in listed):
+            continue  # it has left the cluster
+        yield from _answer_of_peer(peer).cells(Row.ETCD, peer.name, is_local=False)
+        ids = (peer.answer.member_id, peer.answer.cluster_id) if isinstance(peer.answer, Answer) else (0, 0)
+        yield from _address(peer.host, *ids, are_apart=len(clusters) > 1).cells(Row.ADDRESS, peer.name, is_local=False)
+    readings = {member.name: member for member in facts.vitals}
+    for name in dict.fromkeys((own, *readings)):
+        draft = _failed_links(facts) if name == own else CellDraft()
+        if name in readings:
+            _add_connections(draft, readings[name], facts)
+        yield from draft.cells(Row.PEERS, name, is_local=name == own)
+
+
+def link_cells(name: str, member: MemberState) -> list[Cell]:
+    """The connections from a member's host that fail; none if all succeed."""
+    draft = CellDraft()
+    _add_blocked_links(draft, member)
+    return draft.cells(Row.PEERS, name)
+
+
+def silence_cells(host: str, why: str) -> list[Cell]:
+    """The cell of a host that could not be examined."""
+    draft = CellDraft()
+    draft.mark(why)
+    return draft.cells(Row.SUPERVISOR, host, is_local=False)
+
+
+def _add_blocked_links(draft: CellDraft, member: MemberState) -> None:
+    for link in member.blocked_links:
+        draft.mark(f"{link.url}: {quoted(link.why)}")
+
+
+def _answer(health: EndpointHealth, name: str, facts: Facts) -> CellDraft:
+    draft, status = CellDraft(), health.status
+    if status is not None and not status.leader:
+        draft.mark("no leader")
+    is_refused_as_learner = status is not None and status.is_learner and status.leader
+    if health.problem is not None and not is_refused_as_learner:
+        draft.mark(quoted(health.problem.why or health.problem.what))
+    if status is None:
+        return draft
+    for alarm in health.alarms:
+        draft.mark(f"alarm {alarm.alarm.name if isinstance(alarm.alarm, AlarmType) else alarm.alarm}")
+    highest = max(other.raft_applied_index for _, other in facts.live.statuses) if facts.live is not None else 0
+    if (lag := highest - status.raft_applied_index) > LAG_LIMIT:
+        draft.mark(f"{lag:,} entries behind")
+    draft.add(_role(status))
+    for member in facts.vitals:
+        if member.name == name and member.observation.reads:
+            draft.add(f"reads in {seconds_text(median(member.observation.reads))}", is_unusual=member.reads_slowly)
+    return draft
+
+
+def _role(status: MemberStatus) -> str:
+    if status.is_learner:
+        return "learner"
+    if not status.leader:
+        return ""
+    return "leader" if status.leader == status.header.member_id else "follower"
+
+
+def _answer_of_peer(peer: Peer) -> CellDraft:
+    draft = CellDraft()
+    if isinstance(peer.answer, Unknown):
+        draft.add(peer.answer.why, is_unusual=not peer.listens or bool(peer.url))
+    elif peer.answer.serves:
+        draft.add(f"serves revision {peer.answer.revision}")
+    else:
+        draft.mark("answers, but does not serve")
+    return draft
+
+
+def _address(address: str, member_id: int, cluster_id: int, *, are_apart: bool) -> CellDraft:
+    """`are_apart`: the members have answered with different ids of their cluster."""
+    draft = CellDraft()
+    draft.add(address)
+    if member_id:
+        draft.add(f"id {hex_id(member_id)[:_SHORT_ID]}")
+    if cluster_id and are_apart:
+        draft.mark(f"cluster {hex_id(cluster_id)[:_SHORT_ID]}")
+    return draft
+
+
+def _failed_links(facts: Facts) -> CellDraft:
+    """The connections that doctor has tried from this host."""
+    draft = CellDraft()
+    if isinstance(facts.compared, ClusterState):
+        for own in facts.compared.members[:1]:
+            _add_blocked_links(draft, own)
+    for failed in facts.wrong_certificates:
+        draft.mark(f"{failed.url}: {quoted(failed.why)}")
+    if not isinstance(facts.lost_connections, Unknown):
+        for name, lost in facts.lost_connections.items():
+            draft.mark(f"{lost} of {LOSS_ATTEMPTS} packets to {name} were lost" if lost else "")
+    if facts.unused_peer_port is not None:
+        draft.mark(f"nobody is connected to port {facts.unused_peer_port}")
+    return draft
+
+
+def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
+    """Add what the member itself reports."""
+    if member.reading is None:
+        return
+    listed = facts.live.members if facts.live is not None else ()
+    others = {hex_id(one.member_id) for one in listed if one.name} - {member.id}
+    connected = others.intersection(member.reading.connected)
+    if len(listed) == 1:
+        draft.add("none")
+    elif len(connected) < len(others):
+        draft.mark(f"connected to {len(connected)} of {len(others)}")
+    if member.load is not None and member.load.round_trips:
+        draft.add(seconds_text(member.load.round_trip_seconds / member.load.round_trips))
+    elections = sum(period.gain.elections for period in member.last_hour)
+    is_symptom = any(one.sign is Sign.ELECTIONS for one in find_symptoms(facts.vitals))
+    if elections:
+        draft.add(f"{counted(elections, 'election')} in the last hour", is_unusual=is_symptom and elections >= REPEATS)

@@ -1,0 +1,187 @@
+"""The rows of etcd's process: how it runs, what supervises it, how it has last ended, and what it logs."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+
+from backstay.doctor.facts import Facts
+from backstay.doctor.sheet.cells import Cell, CellDraft, Row, quoted
+from backstay.doctor.vitals.episodes import clock_text
+from backstay.doctor.vitals.log_events import Complaint, EventKind, commonest_complaint
+from backstay.doctor.vitals.member import HOUR, Vitals
+from backstay.errors.unknown import Unknown
+from backstay.host import UnitState
+from backstay.host.discovery import Installation, InstallationKind
+from backstay.host.discovery.etcd_flags import EVERYWHERE
+from backstay.host.discovery.urls import host_of, listening, port_of
+from backstay.host.journald import KLOG
+from backstay.host.logs import SHORT_LIFE_SECONDS, Log, is_error, message_of
+from backstay.text.plural import counted
+from backstay.text.times import age_text
+
+_FEWEST_ENDS = 2
+"""One end of a young process may have been a restart by hand."""
+_ABOUT_ETCD = re.compile(r"\betcd\b")
+_KLOG_ORIGIN = re.compile(r"^.*?\S+\.go:\d+\] ")
+_ERROR_FIELD = re.compile(r'\b(?:err|output)="((?:[^"\\]|\\.)*)"')
+_POD_FIELDS = re.compile(r" (?:container|pod)=\S+")
+
+
+def start_text(seconds_ago: float | None) -> str:
+    """When a process has started; empty if that is unknown."""
+    return f"started {age_text(timedelta(seconds=max(0, seconds_ago)))} ago" if seconds_ago is not None else ""
+
+
+def process_cells(facts: Facts, own: str) -> list[Cell]:
+    """The cells of this host's etcd."""
+    member = next((member for member in facts.vitals if member.is_local), None)
+    is_restarting = member is not None and _is_restarting(member)
+    return [
+        *_process(facts, member, is_restarting=is_restarting).cells(Row.PROCESS, own),
+        *_supervisor(facts, is_failing=is_restarting or not facts.serves).cells(Row.SUPERVISOR, own),
+        *_last_end(facts, member, is_restarting=is_restarting).cells(Row.LAST_END, own),
+        *log_draft(facts.log if isinstance(facts.log, Log) else None, member).cells(Row.LOG, own),
+    ]
+
+
+def start_cells(member: Vitals) -> list[Cell]:
+    """The start of a member's process, from its metrics."""
+    draft = CellDraft()
+    if member.reading is not None and member.reading.started:
+        draft.add(start_text(member.now - member.reading.started))
+    return draft.cells(Row.PROCESS, member.name, is_local=False)
+
+
+def _is_restarting(member: Vitals) -> bool:
+    """Whether short lives have followed each other until now. The kubelet keeps only the log of the last one."""
+    ends = member.events(EventKind.CRASH, EventKind.STOP)
+    if member.log is None or not ends or member.now - ends[-1].time > SHORT_LIFE_SECONDS:
+        return False
+    return 0 < ends[-1].seconds < SHORT_LIFE_SECONDS and max(len(ends), member.log.restarts) >= _FEWEST_ENDS
+
+
+def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> CellDraft:
+    draft = CellDraft()
+    if facts.kind is InstallationKind.STATEFULSET:  # a Job cannot see the processes of another pod
+        return draft
+    if not facts.etcd_processes and facts.own_answer is None:
+        draft.mark("none runs")
+    for process in facts.etcd_processes:
+        draft.mark(f"pid {process.pid} is suspended" if process.is_stopped else "")
+        draft.add(", ".join(filter(None, (f"pid {process.pid}", start_text(process.started_seconds_ago)))))
+    if restarts := _count_restarts(facts, member):
+        draft.add(counted(restarts, "restart"), is_unusual=is_restarting or not facts.serves)
+    if facts.program_problem and facts.installation is not None:
+        draft.mark(f"{facts.installation.program or 'its program'}: {facts.program_problem}")
+    return draft
+
+
+def _count_restarts(facts: Facts, member: Vitals | None) -> int:
+    counts = [facts.log.restarts if isinstance(facts.log, Log) else 0]
+    if facts.last_exit is not None:
+        counts.append(facts.last_exit.restarts)
+    if member is not None and member.log is not None:
+        counts += [member.log.restarts, len(member.events(EventKind.CRASH, EventKind.STOP))]
+    return max(counts)
+
+
+def _supervisor(facts: Facts, *, is_failing: bool) -> CellDraft:
+    draft, etcd = CellDraft(), facts.installation
+    if facts.masked_unit is not None and not facts.serves:
+        draft.mark(f"{facts.masked_unit.name} is masked")
+    if etcd is None:
+        draft.mark("no manifest, unit or container of etcd was found")
+        return draft
+    if etcd.kind is InstallationKind.KUBEADM_FILES:
+        moved = f"; one is at {facts.moved_manifest}" if facts.moved_manifest is not None else ""
+        draft.add(f"the kubelet has no manifest of etcd{moved}", is_unusual=is_failing)
+    if facts.is_pod and not facts.kubelet_runs and facts.server is None:
+        draft.add("the kubelet does not run", is_unusual=is_failing)
+    units = {} if isinstance(facts.units, Unknown) else facts.units
+    for unit, state in units.items():
+        draft.add(f"{unit} is {state.value}", is_unusual=is_failing and state is not UnitState.ACTIVE)
+    _add_probe(draft, etcd, is_failing=is_failing)
+    if is_failing:
+        draft.mark(quoted(etcd.start_problem))
+        draft.mark(_kubelet_words(facts))
+    draft.add(etcd.kind.value)
+    return draft
+
+
+def _add_probe(draft: CellDraft, etcd: Installation, *, is_failing: bool) -> None:
+    """Add the address of the liveness probe, and those of etcd if it is none of them."""
+    if not etcd.liveness_url:
+        return
+    host, port = host_of(etcd.liveness_url).replace("localhost", "127.0.0.1"), port_of(etcd.liveness_url)
+    sockets = [(address, own_port) for _, address, own_port in listening(etcd.flags)]
+    if any(own_port == port and (not host or address in (host, *EVERYWHERE)) for address, own_port in sockets):
+        draft.add(f"liveness probe at {host}:{port}")
+        return
+    sockets.sort(key=lambda socket: socket[1] != port)
+    listens = ", ".join(dict.fromkeys(f"{address}:{own_port}" for address, own_port in sockets))
+    draft.add(f"the liveness probe asks {host}:{port}, but etcd listens at {listens}", is_unusual=is_failing)
+
+
+def _kubelet_words(facts: Facts) -> str:
+    """The kubelet's last recent complaint about etcd; its last error of any kind if it does not run."""
+    log = facts.kubelet_log
+    if not isinstance(log, Log):
+        return ""
+    recent = log.since(facts.now - timedelta(seconds=SHORT_LIFE_SECONDS))
+    if not facts.kubelet_runs:
+        return f"kubelet: {quoted(recent.last_words)}" if recent.last_words else ""
+    about_etcd = [line for line in recent.lines if _ABOUT_ETCD.search(line) and "status" not in line.lower()]
+    probes = [line for line in about_etcd if "Probe failed" in line]
+    errors = [line for line in about_etcd if (level := KLOG.search(line)) is not None and level[1] in "EF"]
+    telling = [line for line in errors if "CrashLoopBackOff" not in line and "connection refused" not in line]
+    lines = probes or telling or [line for line in errors if "CrashLoopBackOff" in line]
+    return f"kubelet: {quoted(_klog_message(lines[-1]))}" if lines else ""
+
+
+def _klog_message(line: str) -> str:
+    """The error of a structured line of Kubernetes, without its other fields."""
+    found = _ERROR_FIELD.search(line)
+    words = found[1].replace('\\"', "") if found is not None else _KLOG_ORIGIN.sub("", line)
+    return message_of(("Probe failed: " if "Probe failed" in line else "") + _POD_FIELDS.sub("", words))
+
+
+def _last_end(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> CellDraft:
+    draft, is_down = CellDraft(), not facts.etcd_processes and facts.own_answer is None
+    is_unusual = is_down or is_restarting
+    if is_down:
+        for log in (facts.log, facts.server_log):
+            draft.mark(log.how_ended(quoted) if isinstance(log, Log) else "")
+    ends = member.events(EventKind.CRASH, EventKind.STOP) if member is not None else []
+    for end in ends[-1:]:
+        how = "by a signal" if end.kind is EventKind.STOP else quoted(end.detail) or "without a message"
+        draft.add(f"{how}, before {clock_text(end.time)}", is_unusual=is_unusual)
+    if facts.last_exit is not None:
+        draft.add(str(facts.last_exit), is_unusual=is_unusual)
+    if member is not None and member.log is not None and not ends:
+        draft.add("none in the last hour")
+    return draft
+
+
+def log_draft(log: Log | None, member: Vitals | None) -> CellDraft:
+    """The cell of etcd's log. `log` has the lines since it last served, and `member` the last hour of one that serves."""
+    draft = CellDraft()
+    if member is not None and member.log is not None:
+        recent = [one for one in (member.log.fatal, member.log.complaint) if one and member.now - one.last < HOUR]
+        for one in recent:
+            draft.add(_complaint_text(one))
+        draft.add("" if recent else "no warning in the last hour")
+    elif log is not None:
+        errors = [message_of(line) for line in log.lines if is_error(line)]
+        draft.mark(quoted(errors[-1]) if errors and errors[-1] not in log.how_ended() else "")
+        complaint = commonest_complaint(log.dated)
+        draft.add(_complaint_text(complaint) if complaint is not None else "")
+        if not log.lines and not log.has_served:
+            draft.mark("it is empty")
+        elif complaint is None:
+            draft.add("no warning")
+    return draft
+
+
+def _complaint_text(complaint: Complaint) -> str:
+    return f"{counted(complaint.times, 'time')} {quoted(complaint.words)}, last at {clock_text(complaint.last)}"

@@ -1,0 +1,61 @@
+"""Whether the API server lets its administrators in. It reports itself as ready also while it refuses every kubectl."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backstay.doctor.chain import Link
+from backstay.doctor.facts import Facts
+from backstay.doctor.rule import Advice, Decision, rule
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, advice, suggest
+from backstay.recover.host.admin_kubeconfig import ADMIN_BINDING, ADMIN_CONF, SUPER_ADMIN_CONF, KubectlResult
+
+LOCKED_OUT = declare(
+    "locked-out",
+    Severity.ERROR,
+    "The API server runs, but refuses the administrator of admin.conf.",
+    "renew the certificate in admin.conf, or bring the deleted binding of its group back with super-admin.conf",
+)
+
+_BINDING = (ADMIN_BINDING, SUPER_ADMIN_CONF)
+
+
+def refusals(facts: Facts) -> Iterator[Finding]:
+    """The finding about a kubectl that gets an answer, but no access."""
+    if (result := _kubectl(facts)) is not None and result.denial:
+        yield LOCKED_OUT.at(ADMIN_CONF, result.denial)
+
+
+def _kubectl(facts: Facts) -> KubectlResult | None:
+    return facts.api_server.kubectl if facts.api_server is not None else None
+
+
+@rule(Link.KUBECTL, "locked-out", LOCKED_OUT)
+def locked_out(facts: Facts, proof: Finding) -> Advice:
+    """kubeadm's super-admin.conf needs no binding. A restore of one object creates only what is missing."""
+    result = _kubectl(facts)
+    assert result is not None
+    if not result.is_authenticated:
+        task = advice(
+            "the API server does not accept the certificate in admin.conf. With kubeadm, `{}` writes a new one",
+            suggest(ROUTINE, "sudo kubeadm certs renew admin.conf"),
+        )
+        return Decision(task, suggest(READ_ONLY, "sudo kubeadm certs check-expiration"))
+    if result.has_binding is None:
+        return Decision(
+            f"with a kubeconfig of the group system:masters, bind the group in {ADMIN_CONF} to its role again"
+        )
+    if result.has_binding:
+        look = suggest(READ_ONLY, "sudo kubectl describe clusterrolebinding {} --kubeconfig {}", *_BINDING)
+        return Decision(f"{SUPER_ADMIN_CONF} still works: correct the binding {ADMIN_BINDING}, or its role", look)
+    if facts.repositories:
+        why = f"the binding {ADMIN_BINDING} is gone; {SUPER_ADMIN_CONF} needs none"
+        return suggest(OWN, "sudo backstay kube restore clusterrolebinding/{} --kubeconfig {}", *_BINDING, note=why)
+    create = suggest(
+        ROUTINE,
+        "sudo kubectl create clusterrolebinding {} --clusterrole cluster-admin --group {} --kubeconfig {}",
+        ADMIN_BINDING,
+        *_BINDING,
+    )
+    return Decision(advice("kubeadm's binding {} is gone. Unless that was intended, run `{}`", ADMIN_BINDING, create))

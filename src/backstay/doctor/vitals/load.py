@@ -1,0 +1,51 @@
+"""The metrics of a member that only the fact sheet shows. No rule uses them, so the watch does not store them. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from backstay.doctor.vitals.counters import ROUND_TRIPS, SYNCS
+from backstay.etcd.metrics_page import Metrics
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Load:
+    """Sums since the start of the process. `syncs` counts the syncs in each bucket of their histogram, by its upper bound."""
+
+    processor_seconds: float
+    round_trips: int
+    round_trip_seconds: float
+    syncs: Mapping[str, int]
+
+    def __sub__(self, earlier: Load) -> Load:
+        return Load(
+            processor_seconds=max(0.0, self.processor_seconds - earlier.processor_seconds),
+            round_trips=max(0, self.round_trips - earlier.round_trips),
+            round_trip_seconds=max(0.0, self.round_trip_seconds - earlier.round_trip_seconds),
+            syncs=dict(Counter(self.syncs) - Counter(earlier.syncs)),
+        )
+
+    @property
+    def longest_sync(self) -> float:
+        """An upper bound in seconds; 0 if none is known."""
+        bound = max(map(float, self.syncs), default=0.0)
+        return bound if math.isfinite(bound) else 0.0
+
+
+def load_of(metrics: Metrics) -> Load:
+    """The load in a page of metrics. etcd's buckets are cumulative."""
+    syncs = {}
+    below = 0
+    for labels, count in metrics.samples(f"{SYNCS}_bucket"):
+        if count > below:
+            syncs[labels.get("le", "+Inf")] = round(count) - below
+        below = round(count)
+    return Load(
+        processor_seconds=metrics.total("process_cpu_seconds_total"),
+        round_trips=metrics.count(f"{ROUND_TRIPS}_count"),
+        round_trip_seconds=metrics.total(f"{ROUND_TRIPS}_sum"),
+        syncs=syncs,
+    )

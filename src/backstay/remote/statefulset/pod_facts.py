@@ -1,0 +1,180 @@
+"""The cells of the fact sheet that the API server knows about a pod. They need neither a Job nor a volume."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping
+from pathlib import PurePosixPath
+
+from backstay.doctor.sheet.cells import Cell, CellDraft, Row, quoted
+from backstay.doctor.sheet.load import load_cells
+from backstay.doctor.sheet.process import log_draft, start_text
+from backstay.doctor.vitals.counters import reading_of
+from backstay.doctor.vitals.load import load_of
+from backstay.doctor.vitals.member import HOUR, Vitals
+from backstay.errors import BackstayError
+from backstay.etcd.metrics_page import Metrics
+from backstay.host.container_exit import ContainerExit
+from backstay.host.discovery import command_lines, etcd_flags
+from backstay.host.discovery.urls import port_of, urls_of
+from backstay.host.logs import SHORT_LIFE_SECONDS, Log, parse_log, time_of
+from backstay.kube.safe_access import has_condition, mapping, mappings, text
+from backstay.kube.values import JsonObject
+from backstay.remote.statefulset.pod_log import log_lines
+from backstay.remote.statefulset.workload import StatefulSet, words_of
+from backstay.text.plural import counted
+
+EMPTY_DIR = "in an emptyDir, which ends with the pod"
+IN_CONTAINER = "only inside its container: no volume is mounted"
+
+_CLIENT_PORT = 2379
+_METRICS_SECONDS = 5.0
+
+
+def pod_cells(statefulset: StatefulSet, name: str, member: Vitals | None, now: float) -> list[Cell]:
+    """`member` has the last hour of the pod's log, if etcd serves."""
+    pod = statefulset.pod(name)
+    status = statefulset.status_in(pod)
+    is_running = "running" in mapping(status, "state")
+    is_ready = has_condition(pod or {}, "Ready")
+    log = None if is_ready else _last_log(statefulset, name, status)
+    drafts = {
+        Row.PROCESS: _process(pod, status, now),
+        Row.SUPERVISOR: _supervisor(statefulset, name, pod, now),
+        Row.LAST_END: _last_end(status, None if is_running else log, now),
+        Row.LOG: log_draft(log, member if is_ready or log is None else None),
+    }
+    return [cell for row, draft in drafts.items() for cell in draft.cells(row, name)]
+
+
+def data_cell(statefulset: StatefulSet, name: str) -> list[Cell]:
+    """Where the template puts the data."""
+    draft = CellDraft()
+    place = place_of_data(statefulset, name)
+    draft.add(place, is_unusual=place in (EMPTY_DIR, IN_CONTAINER))
+    return draft.cells(Row.DATA, name)
+
+
+def place_of_data(statefulset: StatefulSet, name: str) -> str:
+    """The volume under --data-dir; empty if a script or a file sets that flag."""
+    directory = _flags(statefulset).get("data-dir", "")
+    mounts = mappings(statefulset.container, "volumeMounts")
+    if not directory.startswith("/") or "$" in directory:
+        return "" if mounts else IN_CONTAINER
+    above = [mount for mount in mounts if PurePosixPath(directory).is_relative_to(mount["mountPath"])]
+    if not above:
+        return IN_CONTAINER
+    volume_name = max(above, key=lambda mount: len(mount["mountPath"]))["name"]
+    if claim := statefulset.claims_of(name).get(volume_name):
+        return f"claim {claim}"
+    for volume in mappings(statefulset.template, "spec", "volumes"):
+        if volume["name"] == volume_name:
+            return EMPTY_DIR if "emptyDir" in volume else ", ".join(sorted(volume.keys() - {"name"}))
+    return ""
+
+
+def metrics_cells(statefulset: StatefulSet, name: str, now: float) -> list[Cell]:
+    """What a member says about itself through the proxy of the API server. That has no client certificate for etcd."""
+    metrics = Metrics(_read_metrics(statefulset, name))
+    member_id = next(iter(metrics.label_values("etcd_server_id", "server_id")), "")
+    if (reading := reading_of(metrics, member_id, now)) is None:
+        return []
+    role = CellDraft()
+    if not metrics.count("etcd_server_has_leader"):
+        role.mark("no leader")
+    else:
+        role.add("leader" if metrics.count("etcd_server_is_leader") else "follower")
+    member = Vitals(name=name, id=member_id, now=now, reading=reading, load=load_of(metrics))
+    return role.cells(Row.ETCD, name) + load_cells(member, [member])
+
+
+def _read_metrics(statefulset: StatefulSet, name: str) -> str:
+    flags = _flags(statefulset)
+    url = next(iter(urls_of(flags, "listen-metrics-urls") or urls_of(flags, "listen-client-urls")), "")
+    scheme = "https" if url.startswith("https:") else "http"
+    path = f"{statefulset.path('pods', f'{scheme}:{name}:{port_of(url) or _CLIENT_PORT}')}/proxy/metrics"
+    with contextlib.suppress(BackstayError), statefulset.api.hurried(_METRICS_SECONDS) as api:
+        answer = api.call("GET", path, accept="*/*")
+        return answer.text if answer.is_success else ""
+    return ""
+
+
+def _flags(statefulset: StatefulSet) -> Mapping[str, str]:
+    container = statefulset.container
+    variables = {text(one, "name"): text(one, "value") for one in mappings(container, "env")}
+    flags = etcd_flags.of_image(container["image"]) | etcd_flags.of_variables(variables)
+    words = words_of(container)
+    with contextlib.suppress(ValueError):
+        typed = command_lines.arguments_of("etcd", words)
+        flags |= etcd_flags.of_words(words if typed is None and words[:1] and words[0].startswith("-") else typed or ())
+    return flags
+
+
+def _last_log(statefulset: StatefulSet, name: str, status: JsonObject) -> Log | None:
+    lines = log_lines(statefulset, name)
+    if not lines and status.get("restartCount"):
+        lines = log_lines(statefulset, name, previous=True)
+    return parse_log(name, lines) if lines else None
+
+
+def _process(pod: JsonObject | None, status: JsonObject, now: float) -> CellDraft:
+    draft = CellDraft()
+    running = mapping(status, "state").get("running")
+    if pod is None:
+        draft.mark("the pod does not exist")
+    elif running is None:
+        draft.mark(text(status, "state", "waiting", "reason") or "none runs")
+    else:
+        started = time_of(text(running, "startedAt"))
+        draft.add(start_text(now - started) if started is not None else "runs")
+    if restarts := status.get("restartCount", 0):
+        draft.add(counted(restarts, "restart"), is_unusual=running is None or _is_restarting(status, now))
+    return draft
+
+
+def _ended(status: JsonObject) -> JsonObject:
+    return mapping(status, "state", "terminated") or mapping(status, "lastState", "terminated")
+
+
+def _is_restarting(status: JsonObject, now: float) -> bool:
+    """Whether a short life has just ended, and it was not the first."""
+    started, finished = (time_of(text(_ended(status), moment)) for moment in ("startedAt", "finishedAt"))
+    if started is None or finished is None or status.get("restartCount", 0) <= 1:
+        return False
+    return finished - started < SHORT_LIFE_SECONDS and now - finished < SHORT_LIFE_SECONDS
+
+
+def _last_end(status: JsonObject, log: Log | None, now: float) -> CellDraft:
+    draft, ended = CellDraft(), _ended(status)
+    draft.mark(log.how_ended(quoted) if log is not None else "")
+    if isinstance(code := ended.get("exitCode"), int):
+        is_down = "running" not in mapping(status, "state")
+        end = ContainerExit(status=code, reason=text(ended, "reason"))
+        draft.add(str(end), is_unusual=is_down or _is_restarting(status, now))
+    return draft
+
+
+def _supervisor(statefulset: StatefulSet, name: str, pod: JsonObject | None, now: float) -> CellDraft:
+    draft = CellDraft()
+    is_ready = has_condition(pod or {}, "Ready")
+    is_failing = not is_ready or _is_restarting(statefulset.status_in(pod), now)
+    if is_failing:
+        draft.mark(quoted(_last_warning(statefulset, name if pod is not None else statefulset.name, now)))
+        draft.mark(quoted(text(statefulset.status_in(pod), "state", "waiting", "message")))
+    if pod is not None:
+        draft.add("the pod is ready" if is_ready else "the pod is not ready", is_unusual=not is_ready)
+    return draft
+
+
+def _last_warning(statefulset: StatefulSet, name: str, now: float) -> str:
+    """The newest recent warning of Kubernetes about an object. A back-off only follows from the others."""
+    events: list[JsonObject] = []
+    with contextlib.suppress(BackstayError):
+        answer = statefulset.api.call("GET", f"{statefulset.path('events')}?fieldSelector=involvedObject.name%3D{name}")
+        events = list(mappings(answer.body, "items"))
+    warnings = []
+    for event in events:
+        time = time_of(text(event, "lastTimestamp") or text(event, "eventTime")) or now
+        if text(event, "type") == "Warning" and text(event, "involvedObject", "name") == name and now - time < HOUR:
+            warnings.append((text(event, "reason") != "BackOff", time, text(event, "message")))
+    return max(warnings)[-1] if warnings else ""
