@@ -41,6 +41,7 @@ _FAILED = re.compile(r"Main process exited, code=(?:exited, status=[1-9]|dumped)
 _EXIT = re.compile("Main process exited")
 _FATAL_OF_KUBERNETES = re.compile(r'^Error: |^F\d{4} |"command failed"')
 _KLOG_HEADER = re.compile(r"^[EF]\d{4} [^]]*\] ")
+_KLOG_FIELDS = re.compile(r'^"([^"]+)" err="(.*)"$')
 _KLOG_COMPLAINT = re.compile(r"^[WEF]\d{4} [^]]*\] ")
 _GRPC_REASON = re.compile(r'desc = "(?:transport: )?(.*)"')
 _REFUSED_FLAG = re.compile(r"^(?:flag provided but not defined|invalid (?:boolean )?value |flag needs an argument)")
@@ -117,7 +118,7 @@ class Log:
         """How a program that is down has ended: its own error, else its supervisor's report or a signal; "" if unknown."""
         for is_telling in (_FATAL_OF_KUBERNETES.search, is_error, _EXIT.search):
             if line := next(filter(is_telling, reversed(self.lines)), ""):
-                return _KLOG_HEADER.sub("", message_of(line))
+                return message_of(_KLOG_FIELDS.sub(_plain_error, _KLOG_HEADER.sub("", line)))
         return _BY_SIGNAL if any(map(_ORDERLY_END.search, self.lines)) else ""
 
     def how_ended(self, quote: Callable[[str], str] = str) -> str:
@@ -210,6 +211,10 @@ def message_of(line: str) -> str:
         fields = dict(reversed(_JSON_FIELD.findall(line)))
     message = ": ".join(str(fields[name]) for name in ("msg", "error") if fields.get(name))
     return _GO_STRUCT.sub("", message or fatal_text(line) or line.strip())[:LONGEST]
+
+
+def _plain_error(fields: re.Match[str]) -> str:
+    return f"{fields[1]}: {fields[2]}".replace('\\"', '"')
 
 
 def fatal_text(line: str) -> str:

@@ -19,7 +19,7 @@ _READING = (
     r"openssl (x509 .*-noout|s_client|verify)",
     r"systemctl (--\S+ )*(status|cat|show|is-active|list-\S+)",
     r"(docker|podman|nerdctl|crictl) (logs|ps|inspect|images|info)",
-    r"kubectl (-n \S+ )?(get|describe|logs|port-forward)|oc (get|adm wait-for-stable-cluster)",
+    r"kubectl (-n \S+ )?(get|describe|logs|exec .* -- etcdctl member list)|oc (get|adm wait-for-stable-cluster)",
     r"talosctl (-n \S+ )?(get|logs|service etcd$)",
     r"kubeadm certs check-expiration|etcdctl (member list|endpoint|alarm list)",
     r"iptables -[SL]|nft list|ufw status|firewall-cmd --list-\S+",
@@ -50,6 +50,8 @@ _DOCUMENTED = (
     r"helm rollback",
     # kubeadm: managing certificates, the phases of `init` and `join`, and pulling its images
     r"kubeadm (certs renew|init phase|join phase|config images pull)",
+    # kubeadm: the binding that `kubeadm init` creates for admin.conf
+    r"kubectl create clusterrolebinding kubeadm:cluster-admins --clusterrole cluster-admin --group kubeadm:cluster-admins",
     # k3s and RKE2, restoring a snapshot: without the line `server:`, and without the old `db` on the other servers
     r"(k3s|rke2|\{\}) (server --cluster-reset|certificate rotate)|rke2-killall.sh",
     r"sed (-E )?-i .*# before the reset: ",

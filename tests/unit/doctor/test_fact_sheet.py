@@ -126,6 +126,11 @@ def test_a_failed_connection_and_a_log_line_keep_their_own_words() -> None:
     assert texts(down, Row.LAST_END) == ['! "no way: odd"']
 
 
+def test_a_structured_error_of_kubernetes_is_quoted_as_a_sentence() -> None:
+    line = r'E0104 19:47:00.1 1 run.go:72] "command failed" err="cannot read \"/audit.yaml\""'
+    assert log_of("0.log", [line]).last_words == 'command failed: cannot read "/audit.yaml"'
+
+
 def test_a_refused_flag_is_quoted_instead_of_the_help_after_it() -> None:
     lines = ["flag provided but not defined: -enable-v2", "Usage:", "  etcd [flags]", "  etcd gateway"]
     assert texts(replace(DOWN, log=log_of("0.log", lines)), Row.LAST_END) == [f'! "{lines[0]}"']

@@ -80,7 +80,7 @@ def _line(label: str, text: str) -> str:
 
 
 def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, detail: _Detail) -> list[str]:
-    """The row as a part of the table; empty if it has one fact, or if a marked cell would be cut."""
+    """The row as a part of the table; empty if it has one fact, or if a cell would be cut without need."""
     if len({(one.text, one.is_marked) for one in cells}) == 1 and len(cells[0].text) > column - 3:
         return []
     by_member = {one.member: one for one in cells}
@@ -92,7 +92,7 @@ def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, de
             continue
         most_lines = min(detail.marked, 2) if cell.is_marked else detail.usual
         block = _wrapped(cell.text, column - 1, most_lines, is_marked=cell.is_marked)
-        if block[-1].endswith(_CUT) and (cell.is_marked or detail is _ALL):
+        if block[-1].endswith(_CUT) and (cell.is_marked or detail.usual > 1):
             return []
         blocks.append(block)
     return ["".join(part.ljust(column) for part in parts) for parts in zip_longest(*blocks, fillvalue="")]

@@ -49,13 +49,8 @@ def locked_out(facts: Facts, proof: Finding) -> Advice:
     if result.has_binding:
         look = suggest(READ_ONLY, "sudo kubectl describe clusterrolebinding {} --kubeconfig {}", *_BINDING)
         return Decision(f"{SUPER_ADMIN_CONF} still works: correct the binding {ADMIN_BINDING}, or its role", look)
+    why = f"the binding {ADMIN_BINDING} is gone; {SUPER_ADMIN_CONF} needs none"
     if facts.repositories:
-        why = f"the binding {ADMIN_BINDING} is gone; {SUPER_ADMIN_CONF} needs none"
         return suggest(OWN, "sudo backstay kube restore clusterrolebinding/{} --kubeconfig {}", *_BINDING, note=why)
-    create = suggest(
-        ROUTINE,
-        "sudo kubectl create clusterrolebinding {} --clusterrole cluster-admin --group {} --kubeconfig {}",
-        ADMIN_BINDING,
-        *_BINDING,
-    )
-    return Decision(advice("kubeadm's binding {} is gone. Unless that was intended, run `{}`", ADMIN_BINDING, create))
+    create = "sudo kubectl create clusterrolebinding {} --clusterrole cluster-admin --group {} --kubeconfig {}"
+    return suggest(ROUTINE, create, ADMIN_BINDING, *_BINDING, note=why)

@@ -137,7 +137,7 @@ def _rule_for(cause: Cause) -> Rule:
         if (member := ailment(facts).member) is None:
             look = next((look_at(own, cause) for own in facts.vitals if own.is_local), NO_COMMAND)
             if look and ailment(facts).sign is Sign.REQUESTS and not facts.sync_seconds and facts.examined_hosts == 1:
-                look = suggest(OWN, "sudo backstay doctor --probe", note="this measures the disk")
+                look = suggest(OWN, "sudo backstay doctor --probe", note="the next command measures the disk")
             return Decision(advice("{}{}", recovery.doctor_first(facts), proof.remedy), look)
         look = look_at(member, cause)
         if member.is_local or is_loopback(member.host):

@@ -70,7 +70,7 @@ def with_lost_data(row: HostDiagnosis, rows: Sequence[HostDiagnosis], volumes: V
     return replace(
         row,
         cause=members.no_data.cause,
-        sentence=f"this member has lost its data, which is {place}",
+        sentence=f"this member has lost its data; that lies {place}",
         decision=advice(
             "restart no other pod, and save a snapshot. Then replace this member: set the updateStrategy OnDelete and "
             "--initial-cluster-state=existing, run etcdctl's member remove and member add in {}, and delete only the pod {}",

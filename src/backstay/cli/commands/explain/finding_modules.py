@@ -27,6 +27,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.snapshot.verify",
     "backstay.sources.live_access",
     "backstay.store.durable.version_gaps",
+    "backstay.doctor.subjects.administrators",
     "backstay.doctor.subjects.api_server",
     "backstay.doctor.subjects.backups",
     "backstay.doctor.subjects.data",
