@@ -87,13 +87,11 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
     waiting = uncompared_points(repository, catalogue)
     held = _points_of(hold for hold in _break_holds(repository) if hold.release is None)
     passed: set[str] = set()
-    begun_anew: set[tuple[str, str]] = set()  # the first backup of one host says nothing about another host
+    first_backups: list[Manifest] = []
     found = {}
     for point in reversed(catalogue.points):
-        writer = repository.trust.writer(point.writer)
-        host = point.writer if writer is None else writer.label
-        is_gone = point.comparison is None or is_revoked(repository, point.writer)
-        has_begun_anew = any(cluster == point.cluster and (is_gone or host == other) for cluster, other in begun_anew)
+        host = _host_of(repository, point)
+        has_begun_anew = any(_takes_over(repository, first, point) for first in first_backups)
         if point.id in waiting and point.id not in held and (point.cluster in passed or has_begun_anew):
             why = f"its host, {host}, has made none since, or has lost its state"
             if point.comparison is None:
@@ -106,8 +104,21 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
         if point.id not in waiting or comparison is None:
             passed.add(point.cluster)
         elif comparison.outcome is Outcome.NOT_COMPARED:
-            begun_anew.add((point.cluster, host))
+            first_backups.append(point)
     return dict(reversed(found.items()))
+
+
+def _takes_over(repository: Repository, first: Manifest, older: Manifest) -> bool:
+    """Whether a host's `first` backup leaves an `older` one behind. A host that only joins in the turns does not."""
+    if first.cluster != older.cluster:
+        return False
+    is_gone = older.comparison is None or is_revoked(repository, older.writer)
+    return is_gone or first.lineage != older.lineage or _host_of(repository, first) == _host_of(repository, older)
+
+
+def _host_of(repository: Repository, point: Manifest) -> str:
+    writer = repository.trust.writer(point.writer)
+    return point.writer if writer is None else writer.label
 
 
 def points_before_gaps(
