@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,6 +13,8 @@ import pytest
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.formats.hashkv import stores_hashes
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 from backstay.snapshot import hash_history
 from backstay.snapshot.save import save
 from tests.support.commands.repository_cli import RepositoryCli
@@ -240,3 +244,26 @@ def test_three_members_that_all_differ_get_no_backup(site: Site) -> None:
     site.cluster.start()
     assert site.run("backup") == 4
     assert "members-disagree" in site.cli.err
+
+
+@pytest.mark.parametrize("compactions", [0, 2], ids=["a fresh hash differs", "a newer stored hash differs"])
+def test_an_old_agreement_does_not_outvote_a_member_that_has_the_right_data(site: Site, compactions: int) -> None:
+    """Only the member that was away is due. The stored hash of the third is older than the damage."""
+    cluster = site.cluster
+    away = cluster.members.pop("three")
+    away.stop()
+    for _ in range(3):
+        cluster.compact()
+        site.back_up()
+    cluster.members["three"] = away
+    cluster.start()
+    site.restart("three")
+    site.put_value("one")
+    database = cluster.members["one"].data_dir / "member/snap/db"
+    assert wait_until(lambda: VALUE in database.read_bytes(), SystemClock(), timeout=60)
+    with database.open("r+b") as file:  # a restart would make the member forget its stored hashes
+        for found in re.finditer(re.escape(VALUE), file.read()):
+            os.pwrite(file.fileno(), VALUE.upper(), found.start())
+    for _ in range(compactions):
+        cluster.compact()
+    site.require_backup_of_majority()

@@ -269,7 +269,9 @@ def _prove_backup(
 
     proof = compared_with(stored.due)
     comparisons = (*proof.comparisons, *stored.comparisons)
-    if stored.due != source.others and _is_tie(source.hashes, comparisons):
+    # A stored hash may be older than the damage, so it must not outvote a fresh one.
+    has_new_difference = bool(largest_other_group(proof.comparisons))
+    if stored.due != source.others and (has_new_difference or _is_tie(source.hashes, comparisons)):
         proof = compared_with(source.others)
         comparisons = proof.comparisons
     revision = proof.inspection.current_revision

@@ -53,6 +53,7 @@ def check_stored_hashes(
         agreement = compare_hashes(compacted, hashes)
         file.update(lambda history: history.with_stored_hashes(agreement, now, revision))
         if agreement.different:
+            confirmed.clear()  # an earlier agreement may be older than the damage
             differences.update((one.member_id, one) for one in _differences(sender, others, agreement, hashes))
         if sender.member_id in agreement.same | agreement.different:
             own = hashes[sender.member_id]
