@@ -200,6 +200,24 @@ def test_the_name_of_a_repository_narrows_the_question_and_a_copy_that_is_away_i
     assert story.json("kube", "restore", "near", "-n", "shop", "--dry-run")["gap"]
 
 
+@pytest.mark.parametrize("fault", ["away", "late"])
+def test_the_backup_before_the_latest_is_not_counted_in_a_copy_that_has_missed_it(story: Story, fault: str) -> None:
+    hosts = story.hosts
+    story.set_up(late="far" if fault == "late" else "")
+    with story.without("far"):
+        for value in ("monday", "tuesday"):
+            story.write("menu", value)
+            hosts.wait(days=1)
+            hosts.type("run", "--once")
+    story.use(*COPIES)
+    story.write("menu", "today")
+    story.tick()
+    value = ("cm/menu", "-n", "shop", "-o", "jsonpath={.data.v}", *story.keys)
+    assert hosts.must("kube", "get", "latest", *value) == "today"
+    hosts.must("restore", "--at", "latest~1", "--to", "a.db", *story.keys)
+    assert [hosts.must("kube", "get", source, *value) for source in ("a.db", "latest~1")] == ["monday", "monday"]
+
+
 def test_a_newer_copy_without_its_key_is_not_passed_over(story: Story) -> None:
     story.set_up()
     with story.without("near"):

@@ -20,7 +20,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.selection import LATEST, choose, choose_point
 from backstay.repository.repository import Repository
-from backstay.resolve.default_repository import is_latest, names_id
+from backstay.resolve.default_repository import names_id
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, configured_cluster
 from backstay.runtime.clock import SystemClock
@@ -169,7 +169,6 @@ def _copies(answers: Mapping[str, SavedCopy | errors.BackstayError], cluster: st
 
 def _ask(named: Named, access: Access, cluster: str, at: str, cache: Path | None) -> SavedCopy:
     access = replace(access.of(named.configuration), named=named)
-    at = LATEST if is_latest(at) else at  # `latest~1` is counted in the copy that has the latest backup
     copy = SavedCopy(name=named.entry.name, cluster=cluster)
     with opened_repository(
         named.entry.location, access, SilentReporter(), read_only=True, cache=cache, accepts_remains=True
