@@ -25,7 +25,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from backstay.telemetry import SilentReporter
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
-from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess, free_ports
 from tests.support.harness import peers
 from tests.support.services.s3_stand_in import S3StandIn
 
@@ -406,4 +406,47 @@ def test_a_compaction_says_so_if_it_drops_changes_and_a_dry_run_saves_nothing(da
     (day.hosts.root / "near").rename(day.hosts.root / "away")
     said = day.hosts.type(*command)
     assert said.status == 0
+    assert "the compaction drops changes that are not saved in near" in said.err
+
+
+def test_the_compaction_of_another_etcd_with_the_same_advertised_address_stores_nothing_of_it(
+    day: Day, tmp_path: Path
+) -> None:
+    """A container with a mapped port advertises 127.0.0.1:2379, like the etcd of its host."""
+    day.set_up()
+    day.change()
+    advertised = ["--advertise-client-urls", day.etcd.endpoint]
+    with EtcdProcess(peers.newest(), tmp_path / "other", extra_args=advertised) as other:
+        other.etcdctl("put", "/other", "value")
+        day.hosts.must("ctl", "compaction", 2, "--endpoints", other.endpoint)
+    assert not day.hosts.backups(extra=True)
+    day.hosts.timer()
+    day.require_newest_state()
+    assert day.hosts.must("status").startswith("OK")
+
+
+def test_a_compaction_through_an_address_that_the_configuration_lacks_saves_the_changes(day: Day) -> None:
+    (port,) = free_ports(1)
+    second = f"http://127.0.0.1:{port}"
+    day.etcd.stop()
+    day.etcd._extra_args = ("--listen-client-urls", f"{day.etcd.endpoint},{second}")
+    day.etcd.start()
+    day.set_up()
+    day.change()
+    day.hosts.must("ctl", "compaction", day.change(), "--endpoints", second)
+    day.require_every_revision()
+
+
+def test_a_compaction_begins_no_backup_to_a_storage_that_has_not_answered(
+    day: Day, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """On a share that hangs, that backup would hold up the repair of a full etcd for an hour."""
+    day.set_up(THREE[:2])
+    day.tick(THREE[:2], count=2)
+    day.change()
+    attempts: list[object] = []
+    monkeypatch.setattr(timer_archive.TimerArchive, "_back_up", lambda _, copies, *rest: attempts.append(copies))
+    (day.hosts.root / "near").rename(day.hosts.root / "away")
+    said = day.hosts.type("defragment", "--compact", "--endpoints", day.etcd.endpoint)
+    assert (said.status, attempts) == (0, [])
     assert "the compaction drops changes that are not saved in near" in said.err

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 
 from backstay import errors
@@ -64,6 +65,14 @@ def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
         _log.info("deletions are left to the next run: %s", describe_failure(problem))
 
 
+def reach_configured(
+    cluster: Cluster, access: Access, connection: ConnectionSettings | None = None
+) -> ConnectionOptions:
+    """The connection that the timer has to `cluster`, unless the user's `connection` names an etcd. It asks for no password."""
+    given = connection or replace(resolve({}, {}), password=access.environment.get("BACKSTAY_PASSWORD"))
+    return reach(password_required(configured_connection(cluster, given, access.environment)), root=access.root).options
+
+
 def deletion_summary(
     cluster: Cluster, access: Access, connection: ConnectionSettings | None = None
 ) -> DeletionSummary | None:
@@ -72,12 +81,7 @@ def deletion_summary(
     if not cluster.notice_deletions or watch.inventory is None:
         return None
 
-    def connect() -> ConnectionOptions:
-        given = connection or replace(resolve({}, {}), password=access.environment.get("BACKSTAY_PASSWORD"))
-        return reach(
-            password_required(configured_connection(cluster, given, access.environment)), root=access.root
-        ).options
-
+    connect = partial(reach_configured, cluster, access, connection)
     not_compared = look_at_etcd(watch, cluster, access.state_directory, connect)
     now = SystemClock().now()
     since = max(as_time(watch.inventory.since), now - EXTRA_KEPT)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.config.model import Cluster, Configuration
 from backstay.etcd.client import Client
-from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
 from backstay.resolve.recovery.configured_backups import clusters_at
 from backstay.resolve.repositories import Access
 from backstay.telemetry import Reporter, SilentReporter
@@ -50,7 +50,7 @@ def save_before_compaction(options: ConnectionOptions, environment: Mapping[str,
 
 
 def _archived_clusters(configuration: Configuration, options: ConnectionOptions) -> list[Cluster]:
-    """The clusters with `keep_changes` that are this etcd. The user may have named another of its members."""
+    """The clusters with `keep_changes` that may be this etcd. The user may have named another of its members."""
     if all(cluster.tier.changes is None for cluster in configuration.clusters.values()):
         return []
     urls = [str(endpoint) for endpoint in options.endpoints]
@@ -63,18 +63,25 @@ def _save_history(
     cluster: Cluster, access: Access, options: ConnectionOptions, reporter: Reporter
 ) -> Mapping[str, str]:
     from backstay.backups.create.live_snapshot import read_cluster
-    from backstay.resolve.deletions import note_deletions
+    from backstay.resolve.deletions import note_deletions, reach_configured
+
+    @cache
+    def connect() -> ConnectionOptions:
+        """Only an endpoint of backstay.toml is read. Another etcd may advertise that address too, and have the same id."""
+        if share_an_endpoint(map(str, options.endpoints), cluster.endpoints):
+            return options
+        return reach_configured(cluster, access)
 
     state = access.state_directory
-    archive = _archive_of(cluster, access, lambda: options)
+    archive = _archive_of(cluster, access, connect)
 
     @contextmanager
     def open_source() -> Iterator[ReadCluster]:
         progress = reporter.watch()
-        with read_cluster(options, access.scratch(), state=state, clock=archive.clock, progress=progress) as source:
+        with read_cluster(connect(), access.scratch(), state=state, clock=archive.clock, progress=progress) as source:
             yield source
 
-    note_deletions(cluster, state, lambda: options)  # only the history tells when a namespace was deleted
+    note_deletions(cluster, state, connect)  # only the history tells when a namespace was deleted
     return archive.save_history(open_source)
 
 

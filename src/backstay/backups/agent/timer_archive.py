@@ -122,7 +122,9 @@ class TimerArchive:
         """
         reports = self.catch_up(waits=True)
         reasons = {name: report.paused for name, report in reports.items() if report.paused}
-        copies = [copy for copy in self.copies if copy.name in self._ended or reports[copy.name].other_batch]
+        # A storage that has not answered gets no backup: if it hangs, it would hold up the repair of a full etcd.
+        kept_by_others = {name for name, report in reports.items() if report.other_batch and not report.paused}
+        copies = [copy for copy in self.copies if copy.name in self._ended or copy.name in kept_by_others]
         if not copies:
             return reasons
         results = outcome(lambda: self._back_up(copies, open_source, self.clock.now()))
