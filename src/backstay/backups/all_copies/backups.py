@@ -20,6 +20,8 @@ from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.runtime.quick_dataclass import dataclass
 
 _LATEST = re.compile(r"latest(?:~([0-9]{1,5}))?")
+_SHORT_ID = re.compile(r"([0-9a-f]{6,15})-([1-9][0-9]*)")
+"""A shorter beginning could be a year and its month."""
 _MOST_SECONDS_LATE = 60
 """A plain file is dated whole seconds later if the name of its own second is taken (`file_names.free_time`)."""
 
@@ -143,6 +145,8 @@ def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[B
     """
     if with_id := [backup for backup in backups if backup.has_id(word)]:
         return with_id
+    if (short := _SHORT_ID.fullmatch(word)) and (fitting := [one for one in backups if _fits(one, *short.groups())]):
+        return fitting
     if latest := _LATEST.fullmatch(word):
         return _latest(backups, int(latest[1] or 0))
     existing = in_state(backups, State.KEPT, State.MARKED)
@@ -152,6 +156,12 @@ def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[B
         if span := read_time(word) or read_relative(word, now):
             return [backup for backup in existing if span.names(backup.first.time)]
     return []
+
+
+def _fits(backup: Backup, beginning: str, number: str) -> bool:
+    """Whether a copy has this number in a series whose id has this beginning."""
+    points = (copy.manifest for copy in backup.copies if copy.manifest is not None)
+    return any(point.lineage.startswith(beginning) and str(point.sequence) == number for point in points)
 
 
 def _latest(backups: Sequence[Backup], skipped: int) -> list[Backup]:

@@ -136,7 +136,10 @@ def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reas
     limit = options("--until", [time_plain(end)] if end else [])
     again = suggest(OWN, "backstay hold add {} --reason {}{}", chosen.first.id, reason, limit)
     status = warn_of_failures(copies, call.reporting, "did not get the hold", again=again)
-    return ExitStatus.WARNINGS if unlocked else status
+    marked = in_state((one for one in copies.backups if one.has_id(chosen.first.id)), State.MARKED)
+    for place in marked[0].places if marked else ():
+        call.reporting.warn(f"{place} did not get the hold, because its copy of this backup is marked for deletion")
+    return ExitStatus.WARNINGS if unlocked or marked else status
 
 
 @repository_command(
