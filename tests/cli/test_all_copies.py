@@ -18,6 +18,7 @@ import pytest
 
 from backstay import errors
 from backstay.blobs.local import LocalStore
+from backstay.crypto.key_slots import identity_of
 from backstay.testing import Etcd
 from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.stored_values import files_with
@@ -419,3 +420,19 @@ def test_a_script_that_leaves_no_backup_to_the_timer_does_not_end_retention(site
         site.hosts.wait(days=1)
         site.type("backup")
     assert len(site.json("list")) <= 6
+
+
+def test_a_short_id_names_a_backup_and_a_hold_names_the_copy_that_is_marked(site: Site) -> None:
+    first = site.nights()
+    site.nights(2)
+    series, _, number = first.partition("-")
+    site.type(f"delete far {site.copies(first)['far']} --yes")
+    assert first in site.type(f"delete {series[:8]}-{number} --dry-run -o json")
+    assert "far did not get the hold" in site.type(f"hold add {first} --reason audit", 3)
+
+
+def test_the_removal_of_a_reader_names_the_repositories_that_still_have_it(site: Site) -> None:
+    reader = identity_of(b"\6" * 32).public
+    kit = site.hosts.key.with_name("recovery-near.txt")
+    site.type(f"recipient add near audit {reader} --only-new --root-key {kit}")
+    assert "repeat it for far" in site.type(f"recipient remove near audit --root-key {kit}")

@@ -212,3 +212,21 @@ def test_a_root_key_that_cannot_be_read_is_not_called_an_identity(cli: Repositor
     assert "--root-key names no file" in cli.err
     assert cli.run("recipient", "remove", cli.place, "operator", "--root-key", cli.directory / "absent") == 7
     assert "signing-key-invalid" in cli.err
+
+
+def test_the_kit_alone_gives_a_new_reader_the_older_backups(cli: RepositoryCli) -> None:
+    cli.back_up(small_history())
+    forget_daily_keys(cli.state)
+    added = cli.json("recipient", "add", cli.place, "audit", AUDIT.public, "--root-key", cli.kit)
+    assert (added["epochs"], added["failed"]) == (1, 0)
+    assert cli.run("verify", cli.place, "-i", cli.kit.with_name("audit.key")) == 0, cli.err
+
+
+def test_the_removal_of_the_kits_recipient_says_that_its_root_key_still_works(cli: RepositoryCli) -> None:
+    cli.json("recipient", "add", cli.place, "paper", AUDIT.public, "--offline", "--root-key", cli.kit)
+    assert cli.run("recipient", "remove", cli.place, "recovery", "--root-key", cli.kit) == 0
+    assert "the root key, which still adds readers and hosts" in " ".join(cli.err.split())
+
+
+def test_the_kit_names_the_command_that_recovers(cli: RepositoryCli) -> None:
+    assert f"sudo backstay recover --from {cli.place} --identity THIS-FILE" in cli.kit.read_text()

@@ -518,6 +518,17 @@ def _spellings(passphrase: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys((passphrase, plain)))
 
 
+def with_identity_of_kit(access: Access, kit: Path) -> Access:
+    """`access`, with the identity in the file of --root-key too. A file may have only the root key."""
+    from backstay.crypto.key_slots import read_identities
+
+    try:
+        of_kit = read_identities(read_identity(kit, "--root-key"), str(kit))
+    except errors.IdentityInvalid:
+        return access
+    return replace(access, given=(*(access.given or access.identities()), *of_kit))
+
+
 def read_root_key(path: Path) -> SigningKey:
     """The root key in a recovery kit, or in its own file. Raises `SIGNING_KEY_INVALID`."""
     from backstay.crypto.signatures import read_signing_key

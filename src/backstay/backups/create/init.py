@@ -7,6 +7,7 @@ kept offline too. It only signs the list of trusted writers and recipients.
 from __future__ import annotations
 
 import random
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
@@ -186,5 +187,6 @@ def recovery_kit(founded: Founded, location: str, lines: Sequence[str] = ()) -> 
     if founded.recovery is not None:
         text += ["# Recovery identity: opens all backups (--identity THIS-FILE, or age -d -i THIS-FILE)"]
         text += [founded.recovery.secret]
+        text += [f"# To recover: sudo backstay recover --from {shlex.quote(location)} --identity THIS-FILE"]
     text += ["# Root key: admits and revokes writers and recipients", founded.root.as_text()]
     return "\n".join(text) + "\n"

@@ -14,7 +14,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backups.create.init import new_recipient, require_answer
+from backstay.backups.create.init import RECOVERY_LABEL, new_recipient, require_answer
 from backstay.backups.create.signing_keys import plan_rotation, put_key
 from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
 from backstay.cli.options.shared import switch_option
@@ -22,15 +22,20 @@ from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import advice
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.repository import object_names
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 from backstay.repository.repository import require_recipients
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.repository.trust.rewrap import Rewrapped, RewrapPlan, plan_rewrap, rewrap, slot_names
 from backstay.repository.trust.update import put_trust, require_root
-from backstay.resolve.repositories import read_root_key, remember_trust
+from backstay.resolve.repositories import read_root_key, remember_trust, with_identity_of_kit
 from backstay.text.plural import counted
+
+_ROOT_KEY_STAYS = (
+    "the recovery kit also has the root key, which still adds readers and hosts, and cannot be replaced. If somebody else may "
+    "have the kit, end their access to the storage, or begin a new repository"
+)
 
 
 @repository_command(
@@ -96,7 +101,7 @@ def _kind(recipient: TrustedRecipient) -> str:
 
 @repository_command(
     examples="""
-    backstay recipient add /mnt/backups audit age1... --root-key recovery.txt --identity operator.key
+    backstay recipient add /mnt/backups audit age1... --root-key recovery.txt
     backstay recipient add /mnt/backups audit age1... --root-key recovery.txt --only-new
     backstay recipient add /mnt/backups vault vault:https://vault:8200/transit/etcd --root-key kit.txt -i ops.key
     """,
@@ -118,6 +123,8 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
     """
     recipient = new_recipient(label, public, offline=offline)
     root = read_root_key(root_key)
+    if not only_new:
+        call.access = with_identity_of_kit(call.access, root_key)
     progress = call.reporting.watch()
     with call.opened() as opened:
         if any(
@@ -147,6 +154,9 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
             remember_trust(call.access, opened)
     word = "Would add" if call.dry_run else "Added"
     lost = f"; {failed} older keys could not be opened" if failed else ""
+    if failed:
+        finish = suggest(OWN, "backstay recipient rewrap {} --keep-old --identity FILE", call.name)
+        call.reporting.warn(f"{label} cannot read all older backups yet; with a key that opens them, run `{finish}`")
     call.show(
         {**_recipient_plain(recipient), "epochs": count, "failed": failed, "changed": not call.dry_run},
         lambda: f"{word} {label} ({recipient.id}); keys of older backups that it gets: {count}{lost}",
@@ -202,6 +212,9 @@ def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too
         {**_recipient_plain(gone[0]), "slots_removed": removed, "slots_kept": kept, "changed": not call.dry_run},
         lambda: f"{word} {gone[0].label} ({gone[0].id}); {removed} key files deleted{stay}",
     )
+    if gone[0].offline and gone[0].label == RECOVERY_LABEL:
+        call.reporting.warn(_ROOT_KEY_STAYS)
+    call.note_other_copies()
 
 
 @repository_command(
@@ -306,6 +319,7 @@ def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
     text = f"{word} the encryption key: each host uses a new one from its next backup on"
     if plan is not None:
         text += f"; {label} gets a new signing key"
+    call.reporting.note(advice("this takes nobody's access away; `backstay recipient remove` does"))
     call.show(
         {"trust": opened.trust.number + (not call.dry_run), "writer": label or None, "changed": not call.dry_run},
         lambda: text,

@@ -59,6 +59,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
             put_revocation(opened, root, plan.writer, keeps_batches=not since, now=call.now(), entropy=os.urandom)
             remember_trust(call.access, opened)
     call.show(_revoked_plain(plan, loss, call.dry_run), lambda: _revoked_text(plan, loss, call.dry_run))
+    call.note_other_copies()
 
 
 def _writer(repository: Repository, wanted: str) -> TrustedWriter:

@@ -99,6 +99,20 @@ class RepositoryCall(Call):
 
         return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 
+    def note_other_copies(self) -> None:
+        """For a command that ends somebody's access: name the repositories of backstay.toml that it has left as they are."""
+        if (named := self.access.named) is None:
+            return
+        from backstay.config.model import Form
+        from backstay.text.plural import enumerated
+
+        entries = named.configuration.repositories.values()
+        others = [entry.name for entry in entries if entry.name != self.name and entry.form is not Form.PLAIN]
+        if others:
+            self.reporting.note(
+                f"this concerns only {self.name}; repeat it for {enumerated(others)}, with the kit of each"
+            )
+
     def warn_of_wrong_keys(self, repository: Repository) -> None:
         """For a command that goes on without a key: say so if no given one belongs to `repository`."""
         given = self.access.identities_by_file()
