@@ -7,7 +7,6 @@ kept offline too. It only signs the list of trusted writers and recipients.
 from __future__ import annotations
 
 import random
-import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
@@ -20,6 +19,8 @@ from backstay.crypto.key_slots import AGE, SALT_SIZE, AgeIdentity, PassphraseRul
 from backstay.crypto.object_encryption import EpochId
 from backstay.crypto.signatures import SEED_SIZE, SigningKey
 from backstay.errors.findings import Finding
+from backstay.errors.known_values import Shell
+from backstay.errors.suggest import OWN, suggest
 from backstay.repository.description import Encryption
 from backstay.repository.repository import Entropy, Founding, Repository, create, refuse_occupied
 from backstay.repository.retention.reserved_space import keep_room
@@ -187,6 +188,7 @@ def recovery_kit(founded: Founded, location: str, lines: Sequence[str] = ()) -> 
     if founded.recovery is not None:
         text += ["# Recovery identity: opens all backups (--identity THIS-FILE, or age -d -i THIS-FILE)"]
         text += [founded.recovery.secret]
-        text += [f"# To recover: sudo backstay recover --from {shlex.quote(location)} --identity THIS-FILE"]
+        recover = suggest(OWN, "sudo backstay recover --from {} --identity THIS-FILE", location)
+        text += [f"# To recover: {recover.for_shell(Shell())}"]  # on any machine
     text += ["# Root key: admits and revokes writers and recipients", founded.root.as_text()]
     return "\n".join(text) + "\n"
