@@ -293,6 +293,16 @@ def worst_exit_status(statuses: Iterable[ExitStatus]) -> ExitStatus:
     return min(statuses, key=_WORST_FIRST.index, default=ExitStatus.OK)
 
 
+def _recent_entries(copies: Sequence[CopyStatus]) -> list[Entry]:
+    """The newest entries in the records of all copies, oldest first."""
+    recent = {entry for copy in copies if copy.state is not None for entry in copy.state.recent}
+    return sorted(recent, key=lambda entry: (entry.time, entry.host))
+
+
+def _states_of(copies: Sequence[CopyStatus]) -> list[CopyState]:
+    return [copy.state for copy in copies if copy.state is not None]
+
+
 def judge(
     cluster: str,
     promised: Promised | None,
@@ -303,15 +313,14 @@ def judge(
 ) -> ClusterStatus:
     """Compare the state of `copies` with the promise. Without a configuration, the record supplies the RPO."""
     host = host or HostState()
-    recent = {entry for copy in copies if copy.state is not None for entry in copy.state.recent}
-    entries = sorted(recent, key=lambda entry: (entry.time, entry.host))
+    entries = _recent_entries(copies)
     recorded_rpo = next((entry.promise.rpo for entry in reversed(entries) if entry.promise is not None), None)
     retired = _retirement(entries, _newest(copies)) if promised is None else None
     rpo = promised.rpo if promised is not None else None if retired else recorded_rpo
     valid = [entry for entry in entries if rpo is not None and abs(now - entry.time) <= report_lifetime(rpo)]
     if host.is_observer and _newest(copies) is not None:
         copies = [_as_seen_by_observer(copy) for copy in copies]
-    states = [copy.state for copy in copies if copy.state is not None]
+    states = _states_of(copies)
     status = ClusterStatus(
         assessed=describe_newest(states, host.reports),
         cluster=cluster,
@@ -406,6 +415,16 @@ def _recorded_finding(verdict: Entry, subject: str, code: str) -> Finding:
     )
 
 
+def _without_backup(cluster: str, copies: Sequence[CopyStatus]) -> list[Finding]:
+    """The finding about copies without a backup. One from the future has its own."""
+    read = {copy.name: copy.state for copy in copies if copy.state is not None}
+    if not read or any(state.future for state in read.values()):
+        return []
+    where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
+    backup = "current backup" if any(state.last_written for state in read.values()) else "backup"
+    return [NOTHING_SAVED.at(cluster, f"there is no {backup} {where}")]
+
+
 def _storage_findings(status: ClusterStatus, deadline: datetime | None) -> list[Finding]:
     """The next backup is not late before `deadline`, whatever the present RPO is."""
     cluster, promised, copies, now = status.cluster, status.promised, status.copies, status.now
@@ -414,12 +433,8 @@ def _storage_findings(status: ClusterStatus, deadline: datetime | None) -> list[
     for copy in copies:
         with known(repository=copy.name if copy.form == _REPOSITORY else ""):
             found += _copy_findings(copy, promised, newest, now)
-    states = [copy.state for copy in copies if copy.state is not None]
-    if newest is None and states and not any(state.future for state in states) and status.retired is None:
-        read = [copy.name for copy in copies if copy.state is not None]
-        where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
-        backup = "current backup" if any(state.last_written for state in states) else "backup"
-        found.append(NOTHING_SAVED.at(cluster, f"there is no {backup} {where}"))
+    if newest is None and status.retired is None:
+        found += _without_backup(cluster, copies)
     if deadline is None or now > deadline:
         found += _rpo_findings(status)
     if promised is not None:

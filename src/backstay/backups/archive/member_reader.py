@@ -167,8 +167,14 @@ class Members(Closing):
         self._check_silence(watch, reached, max(noting.newest, end.revision))
         if not is_proven:
             return None
-        count = next((place for place, (_, revision) in enumerate(self._notes) if revision > reached), len(self._notes))
-        return Changes(records, [self._notes.popleft() for _ in range(count)])
+        return Changes(records, self._take_notes(reached))
+
+    def _take_notes(self, reached: int) -> list[Pair]:
+        """Remove the notes up to the revision that was `reached`, and return them."""
+        taken = []
+        while self._notes and self._notes[0][1] <= reached:
+            taken.append(self._notes.popleft())
+        return taken
 
     def _after(self, end: End, records: list[StoredRecord], last: int) -> list[StoredRecord]:
         """The records after `end`. Raises `OtherHistoryError` if the records of `end` itself are different now."""

@@ -135,8 +135,7 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
     with contextlib.suppress(BackstayError, OSError):
         recovery = journal.option_to_finish(host, LocalDisk(), clock, facts.selected_dir)
         pki = None if recovery else awaited_pki(host, LocalDisk(), facts.now)
-    has_static_pods = facts.server is None and facts.discovery is not None and bool(facts.discovery.static_pods)
-    has_static_pods &= facts.is_pod or not facts.selected_dir or facts.api_server is not None
+    has_static_pods = _has_static_pods(facts)
     directories = [host.path(directory) for directory in _PROGRAM_DIRECTORIES]
     moved = {
         program: _moved_manifests(host, facts.discovery, program) if facts.discovery and is_missed else ()
@@ -169,6 +168,13 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         program_problem="" if facts.serves else _why_not_started(host, etcd),
         has_no_container=not facts.serves and log_files.lacks_container(host, etcd),
     )
+
+
+def _has_static_pods(facts: Facts) -> bool:
+    """Whether the kubelet of this host runs static pods that concern the examined etcd."""
+    if facts.server is not None or facts.discovery is None or not facts.discovery.static_pods:
+        return False
+    return facts.is_pod or not facts.selected_dir or facts.api_server is not None
 
 
 def needed_names(facts: Facts) -> tuple[CertificateFile, ...]:

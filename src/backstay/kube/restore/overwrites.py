@@ -24,15 +24,21 @@ def mark_later_work(plan: Plan, reach: Reach | None) -> None:
             step.is_later_work = not (is_open and reach.is_followed_by(living))
 
 
+def _open_conflicts(plan: Plan) -> list[Step]:
+    """The conflicts that an overwrite could end."""
+    in_the_way = {obstacle.reference for obstacle in plan.obstacles}
+    conflicts = [step for step in plan.steps if step.reference not in in_the_way and may_be_overwritten(step)]
+    if plan.helm_advice:  # only a named object may leave its release
+        return [step for step in conflicts if step.is_named or not release_of(step.stored)]
+    return conflicts
+
+
 def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
     """The conflicts that the whole restore overwrites.
 
     Without a history, an edit beside a deletion may be anybody's work. It is offered only if the user can mean nothing else.
     """
-    in_the_way = {obstacle.reference for obstacle in plan.obstacles}
-    conflicts = [step for step in plan.steps if step.reference not in in_the_way and may_be_overwritten(step)]
-    if plan.helm_advice:  # only a named object may leave its release
-        conflicts = [step for step in conflicts if step.is_named or not release_of(step.stored)]
+    conflicts = _open_conflicts(plan)
     replacements = [step for step in conflicts if is_recreation(step.stored, step.living or {})]
     has_losses = bool(replacements or plan.obstacles) or any(step.was_missing for step in plan.attempted)
     offers_edits = knows_accident or not has_losses
