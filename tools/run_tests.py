@@ -177,6 +177,7 @@ def lint_stages() -> list[Stage]:
         ("mypy", lambda: run([program("mypy"), "--no-error-summary"])),
         ("import-linter", lambda: quiet([program("lint-imports"), "--no-cache"])),
         ("house rules", lambda: run([PYTHON, "-m", "tools.check_house"])),
+        ("complexity", lambda: run([PYTHON, "-m", "tools.check_complexity"])),
     ]
 
 
