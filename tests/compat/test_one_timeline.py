@@ -218,6 +218,27 @@ def test_the_backup_before_the_latest_is_not_counted_in_a_copy_that_has_missed_i
     assert [hosts.must("kube", "get", source, *value) for source in ("a.db", "latest~1")] == ["monday", "monday"]
 
 
+def test_a_newer_backup_in_a_plain_copy_is_named(story: Story) -> None:
+    hosts = story.hosts
+    story.set_up()
+    story.use("near", "files")
+    recipient = next(word for word in hosts.key.read_text().split() if word.startswith("age1"))
+    (hosts.root / "files").mkdir()
+    files = f'[repositories.files]\nlocation = "{hosts.root}/files"\nform = "plain"\nrecipients = ["{recipient}"]\n'
+    hosts.config.write_text(hosts.config.read_text() + files)
+    hosts.must("run", "--now")
+    assert hosts.type("restore", "--to", "a.db", *story.keys)[::2] == (0, "")
+    with story.without("near"):
+        story.write("menu", "today")
+        hosts.wait(days=1)
+        hosts.type("run", "--once")
+    said = hosts.type("restore", "--to", "b.db", *story.keys)
+    assert said.status == 3 and "files has a newer backup" in said.err
+    assert "files has a newer backup" in hosts.type("kube", "restore", "-n", "shop", "--dry-run", *story.keys).err
+    hosts.must("restore", said.err.split()[-1], "--to", "c.db", *story.keys)
+    assert hosts.must("kube", "get", "c.db", "cm/menu", "-n", "shop", "-o", "jsonpath={.data.v}") == "today"
+
+
 def test_a_newer_copy_without_its_key_is_not_passed_over(story: Story) -> None:
     story.set_up()
     with story.without("near"):

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.config.model import Form
+from backstay.config.model import Form, RepositoryEntry
 from backstay.errors.suggest import advice
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.lineage.catalogue import readable_facts
@@ -31,6 +31,7 @@ from backstay.text.times import moment_text
 
 _PATIENCE_SECONDS = 60.0
 """A share that hangs must not hide the other copies."""
+_PLAIN_PATIENCE_SECONDS = 15.0
 _ONE_RUN = timedelta(seconds=30)
 """One run writes to all copies, and may date their batches this far apart."""
 _MOST_COMPARED = 32
@@ -85,6 +86,8 @@ class CopyChoice:
 
     copies: tuple[SavedCopy, ...]
     default: str
+    has_newer_file: bool = False
+    """Whether a plain copy has a later state than the best repository."""
 
     @property
     def best(self) -> SavedCopy:
@@ -104,14 +107,15 @@ class CopyChoice:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether a newer state is locked, or the best copy only stands in for the first one."""
-        return bool(self.locked_ahead) or any(copy.problem and copy.name == self.default for copy in self.copies[1:])
+        """Whether a newer state is locked or in a plain copy, or the best copy only stands in for the first one."""
+        stands_in = any(copy.problem and copy.name == self.default for copy in self.copies[1:])
+        return bool(self.locked_ahead) or self.has_newer_file or stands_in
 
     def warnings(self, now: datetime) -> Iterator[str]:
         """A sentence for each copy that may have a better state."""
         for copy in self.copies[1:]:
             if copy.problem is not None:
-                yield f"{copy.name} may have a newer state, but cannot be read: {copy.problem.what}"
+                yield _unreadable(copy.name, copy.problem)
         for copy in self.locked_ahead:
             assert copy.locked_until is not None
             until = moment_text(copy.locked_until, now)
@@ -149,7 +153,8 @@ def choose_copy(
     for entry in configured.repositories:
         if entry.form is Form.REPOSITORY and entry != default.entry:
             jobs[entry.name] = partial(_ask, replace(default, entry=entry), access, configured.name, at, cache)
-    if len(jobs) == 1:
+    plain = [entry for entry in configured.repositories if entry.form is Form.PLAIN and not at]
+    if len(jobs) == 1 and not plain:
         return alone
     access.identities()  # a key from a pipe or a prompt is read once, and not in a thread
     answers = ThreadedWorkers().work(jobs, _PATIENCE_SECONDS)
@@ -159,7 +164,32 @@ def choose_copy(
     for warning in choice.warnings(SystemClock().now()):
         reporter.warn(warning)
     tell_detail(f"of {', '.join(jobs)}, the best state is in {choice.best.name}")
+    if plain and _warn_of_newer_files(plain, access.of(default.configuration), configured.name, choice.best, reporter):
+        return replace(choice, has_newer_file=True)
     return choice
+
+
+def _warn_of_newer_files(
+    plain: Sequence[RepositoryEntry], access: Access, cluster: str, best: SavedCopy, reporter: Reporter
+) -> bool:
+    """Returns whether one of the `plain` copies has a backup after the `best` state."""
+    from backstay.resolve.newer_plain_backups import NewerFile, newer_file
+
+    if best.revision is None or best.time is None:
+        return False
+    jobs = {one.name: partial(newer_file, one.location, access, cluster, best.revision, best.time) for one in plain}
+    answers = ThreadedWorkers().work(jobs, _PLAIN_PATIENCE_SECONDS)
+    for name, answer in answers.items():
+        if isinstance(answer, errors.BackstayError):
+            reporter.warn(_unreadable(name, answer))
+        elif answer is not None:
+            saved = moment_text(answer.saved, SystemClock().now())
+            reporter.warn(advice("{} has a newer backup, of {} UTC; to read it, name {}", name, saved, answer.address))
+    return any(isinstance(answer, NewerFile) for answer in answers.values())
+
+
+def _unreadable(name: str, problem: errors.BackstayError) -> str:
+    return f"{name} may have a newer state, but cannot be read: {problem.what}"
 
 
 def _copies(answers: Mapping[str, SavedCopy | errors.BackstayError], cluster: str) -> Iterator[SavedCopy]:
