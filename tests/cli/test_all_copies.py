@@ -247,6 +247,7 @@ def test_a_deleted_backup_leaves_every_copy_after_a_day_and_all_others_restore(s
     site.type(f"delete {leaked} --yes")
     assert "near,far,files" in site.type("list --expired")
     site.nights()
+    site.type("run --once")
     site.type("status")
     assert site.with_secret() == set(PLACES), "less than a day has passed"
     site.nights()
@@ -254,6 +255,7 @@ def test_a_deleted_backup_leaves_every_copy_after_a_day_and_all_others_restore(s
     assert dict(before.items() - site.hashes().items()).keys() == set(copies.values())
     assert not list((site.root / "files").glob(f"{copies['files']}*"))
     assert "already deleted" in site.type(f"delete {leaked} --yes", 5)
+    site.type("run --once")
     site.type("status")
     assert not site.hosts.alerts
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from backstay.doctor import recovery
 from backstay.doctor.facts import Facts
+from backstay.doctor.sheet.process import quick_restarts
 from backstay.doctor.subjects.network import lossy_links
 from backstay.doctor.subjects.stalls import finding_of
 from backstay.doctor.vitals.ailments import find_ailments
@@ -74,9 +75,13 @@ def evidence_beside(answer: str, members: Sequence[Vitals], traces: Sequence[Tra
 
 
 def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
-    """The troubles that are over."""
+    """The troubles that are over. Without any, the restarts of the last minutes, which may have been planned."""
     past = (one for one in find_ailments(members) if one.course is Course.OVER)
-    return tuple(finding_of(one).sentence if one.member else one.evidence for one in past)
+    troubles = tuple(finding_of(one).sentence if one.member else one.evidence for one in past)
+    restarts = {member.name: quick_restarts(member) for member in members}
+    return troubles or tuple(
+        f"{name} has just restarted, {count} times in all" for name, count in restarts.items() if count
+    )
 
 
 def _telling_line(logs: Sequence[Traces], shown: str) -> str:

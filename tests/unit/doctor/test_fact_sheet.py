@@ -112,6 +112,15 @@ def test_two_quick_restarts_forbid_an_all_clear_and_show_the_address_of_the_prob
     assert "the liveness probe asks 127.0.0.1:2381, but etcd listens at 10.0.0.1:2381" in said
 
 
+def test_quick_restarts_that_may_be_upkeep_are_named_but_not_marked() -> None:
+    restarted = facts(vitals=logged(*lives(3, "received signal; shutting down")))
+    assert sheet_of(restarted).marked == []
+    assert screen(restarted).splitlines() == [
+        "OK:    Nothing is wrong.",
+        "PAST:  cp2 has just restarted, 2 times in all",
+    ]
+
+
 def test_a_crash_without_a_line_is_shown_by_its_signal() -> None:
     crashed = replace(DOWN, log=log_of("0.log", []), last_exit=ContainerExit(status=139, reason="Error", restarts=3))
     assert texts(crashed, Row.LAST_END) == ["! exit status 139 (SIGSEGV)"]

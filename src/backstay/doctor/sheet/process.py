@@ -22,6 +22,7 @@ from backstay.text.times import age_text
 
 _FEWEST_ENDS = 2
 """One end of a young process may have been a restart by hand."""
+_PROBE_FAILED = "Probe failed"
 _ABOUT_ETCD = re.compile(r"\betcd\b")
 _KLOG_ORIGIN = re.compile(r"^.*?\S+\.go:\d+\] ")
 _ERROR_FIELD = re.compile(r'\b(?:err|output)="((?:[^"\\]|\\.)*)"')
@@ -36,7 +37,7 @@ def start_text(seconds_ago: float | None) -> str:
 def process_cells(facts: Facts, own: str) -> list[Cell]:
     """The cells of this host's etcd."""
     member = next((member for member in facts.vitals if member.is_local), None)
-    is_restarting = member is not None and _is_restarting(member)
+    is_restarting = member is not None and quick_restarts(member) > 0 and _is_unplanned(member, facts)
     return [
         *_process(facts, member, is_restarting=is_restarting).cells(Row.PROCESS, own),
         *_supervisor(facts, is_failing=is_restarting or not facts.serves).cells(Row.SUPERVISOR, own),
@@ -53,12 +54,22 @@ def start_cells(member: Vitals) -> list[Cell]:
     return draft.cells(Row.PROCESS, member.name, is_local=False)
 
 
-def _is_restarting(member: Vitals) -> bool:
-    """Whether short lives have followed each other until now. The kubelet keeps only the log of the last one."""
+def quick_restarts(member: Vitals) -> int:
+    """The restarts of a member whose short lives have followed each other until now; else 0.
+
+    The kubelet keeps only the log of the last one.
+    """
     ends = member.events(EventKind.CRASH, EventKind.STOP)
     if member.log is None or not ends or member.now - ends[-1].time > SHORT_LIFE_SECONDS:
-        return False
-    return 0 < ends[-1].seconds < SHORT_LIFE_SECONDS and max(len(ends), member.log.restarts) >= _FEWEST_ENDS
+        return 0
+    restarts = max(len(ends), member.log.restarts)
+    return restarts if 0 < ends[-1].seconds < SHORT_LIFE_SECONDS and restarts >= _FEWEST_ENDS else 0
+
+
+def _is_unplanned(member: Vitals, facts: Facts) -> bool:
+    """Whether anything shows that the restarts were not those of a person's upkeep."""
+    is_probe_wrong = facts.installation is not None and _misses_etcd(facts.installation)
+    return bool(member.events(EventKind.CRASH)) or is_probe_wrong or _PROBE_FAILED in _kubelet_words(facts)
 
 
 def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> CellDraft:
@@ -111,16 +122,24 @@ def _supervisor(facts: Facts, *, is_failing: bool) -> CellDraft:
 
 def _add_probe(draft: CellDraft, etcd: Installation, *, is_failing: bool) -> None:
     """Add the address of the liveness probe, and those of etcd if it is none of them."""
-    if not etcd.liveness_url:
+    host, port = _probe_address(etcd)
+    if not _misses_etcd(etcd):
+        draft.add(f"liveness probe at {host}:{port}" if etcd.liveness_url else "")
         return
-    host, port = host_of(etcd.liveness_url).replace("localhost", "127.0.0.1"), port_of(etcd.liveness_url)
-    sockets = [(address, own_port) for _, address, own_port in listening(etcd.flags)]
-    if any(own_port == port and (not host or address in (host, *EVERYWHERE)) for address, own_port in sockets):
-        draft.add(f"liveness probe at {host}:{port}")
-        return
-    sockets.sort(key=lambda socket: socket[1] != port)
-    listens = ", ".join(dict.fromkeys(f"{address}:{own_port}" for address, own_port in sockets))
+    sockets = sorted(listening(etcd.flags), key=lambda socket: socket[2] != port)
+    listens = ", ".join(dict.fromkeys(f"{address}:{own_port}" for _, address, own_port in sockets))
     draft.add(f"the liveness probe asks {host}:{port}, but etcd listens at {listens}", is_unusual=is_failing)
+
+
+def _probe_address(etcd: Installation) -> tuple[str, int]:
+    return host_of(etcd.liveness_url).replace("localhost", "127.0.0.1"), port_of(etcd.liveness_url)
+
+
+def _misses_etcd(etcd: Installation) -> bool:
+    """Whether the liveness probe asks an address at which etcd does not listen. Without a host, only the port is known."""
+    host, port = _probe_address(etcd)
+    addresses = [address for _, address, own_port in listening(etcd.flags) if own_port == port]
+    return bool(etcd.liveness_url) and not any(not host or address in (host, *EVERYWHERE) for address in addresses)
 
 
 def _kubelet_words(facts: Facts) -> str:
@@ -132,7 +151,7 @@ def _kubelet_words(facts: Facts) -> str:
     if not facts.kubelet_runs:
         return f"kubelet: {quoted(recent.last_words)}" if recent.last_words else ""
     about_etcd = [line for line in recent.lines if _ABOUT_ETCD.search(line) and "status" not in line.lower()]
-    probes = [line for line in about_etcd if "Probe failed" in line]
+    probes = [line for line in about_etcd if _PROBE_FAILED in line]
     errors = [line for line in about_etcd if (level := KLOG.search(line)) is not None and level[1] in "EF"]
     telling = [line for line in errors if "CrashLoopBackOff" not in line and "connection refused" not in line]
     lines = probes or telling or [line for line in errors if "CrashLoopBackOff" in line]
@@ -143,7 +162,7 @@ def _klog_message(line: str) -> str:
     """The error of a structured line of Kubernetes, without its other fields."""
     found = _ERROR_FIELD.search(line)
     words = found[1].replace('\\"', "") if found is not None else _KLOG_ORIGIN.sub("", line)
-    return message_of(("Probe failed: " if "Probe failed" in line else "") + _POD_FIELDS.sub("", words))
+    return message_of((f"{_PROBE_FAILED}: " if _PROBE_FAILED in line else "") + _POD_FIELDS.sub("", words))
 
 
 def _last_end(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> CellDraft:
