@@ -27,6 +27,7 @@ REMOVED: Mapping[Minor, frozenset[str]] = {
         }
     ),
     (3, 7): frozenset({"discovery", "discovery-proxy"}),
+    (3, 8): frozenset({"max-snapshots", "v2-deprecation"}),
 }
 """Removed flags, by the first release that lacks them. 3.7 also lacks every flag that begins with `experimental-`."""
 

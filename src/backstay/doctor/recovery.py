@@ -151,11 +151,20 @@ def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision
         joining,
     )
     look = (
-        suggest(OWN, "sudo backstay keys live --count --endpoints {}", other.url)
+        suggest(OWN, "sudo backstay keys live --count --endpoints {}{}", other.url, _certificates(facts))
         if other.url
         else _doctor_on(other, facts)
     )
     return Decision(task, look)
+
+
+def _certificates(facts: Facts) -> Command:
+    """The options with which doctor has connected. A command finds them by itself only for the etcd of this host."""
+    if facts.options is None:
+        return NO_COMMAND
+    used = facts.options.credentials
+    files = {"--cacert": used.cacert, "--cert": used.cert, "--key": used.key}
+    return fragment("{}{}{}", *(options(name, filter(None, [file])) for name, file in files.items()))
 
 
 def doctor_first(facts: Facts) -> str:

@@ -178,3 +178,12 @@ def test_the_v2_requests_after_the_raft_snapshot_are_judged(
 
 def test_a_log_that_cannot_be_read_is_not_called_free_of_v2_requests(tmp_path: Path) -> None:
     assert store.history(golden.unpack("3.5.35/killed", tmp_path / "data"), tmp_path / "absent", whole=True).unread
+
+
+@pytest.mark.parametrize(("release", "warns"), [("3.5.1", True), ("3.7.3", False)])
+def test_a_missing_snap_file_is_a_warning_only_if_etcd_reads_it(
+    release: str, warns: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    data = golden.unpack(f"damaged-dirs/{release}-snap-gone", tmp_path / "data")
+    run(["doctor", "--data-dir", str(data), "--only", "database", "-o", "json"], {})
+    assert ("raft-snapshot-missing" in capsys.readouterr().out) is warns

@@ -25,6 +25,7 @@ from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, advice, suggest
 from backstay.errors.unknown import known
 from backstay.formats import data_directory, startup_check
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
+from backstay.formats.raft_snapshot import RAFT_SNAPSHOT_MISSING
 from backstay.formats.wal import reader
 from backstay.host.bootstrap_guard_manifest import is_guarded
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
@@ -133,10 +134,20 @@ def database(facts: Facts) -> Iterator[Finding]:
             found for found in stored.findings if found.severity is Severity.WARNING or found.code == VALUES_SEALED.code
         )
         yield from (found for found in relevant if found.code != ALARM_INSIDE.code)
-    yield from (found for found in stored.log_findings if found.code != DIRECTORY_NO_MEMBER.code or not facts.is_new)
+    usual = _usual_codes(stored, facts)
+    yield from (found for found in stored.log_findings if found.code not in usual)
     is_blank = facts.identity.node_id and stored.log.last == NO_LOG.last and stored.revision in (0, FIRST_REVISION)
     if is_blank and facts.installation is not None and not is_guarded(facts.flags) and not facts.serving_peers:
         yield LOG_EMPTY.at(str(facts.data_dir), "the write-ahead log has no entry")
+
+
+def _usual_codes(stored: StoredFacts, facts: Facts) -> set[str]:
+    """The findings about files that are no fault here. etcd 3.7 reads no .snap file, and 3.8 writes none."""
+    codes = {DIRECTORY_NO_MEMBER.code} if facts.is_new else set()
+    written_by = minor_of(stored.inspection.contents.storage_version) if stored.inspection is not None else None
+    if written_by is not None and written_by >= (3, 7):
+        codes.add(RAFT_SNAPSHOT_MISSING.code)
+    return codes
 
 
 @check("directories", "the directories that etcd uses")
