@@ -141,6 +141,23 @@ def test_a_log_on_another_path_is_exchanged_too(newest_peer: Peer, tmp_path: Pat
         assert sorted(each.name for each in plane.path(log).parent.iterdir()) == ["wal", Path(report.kept[1]).name]
 
 
+def test_a_log_on_a_disk_inside_the_data_directory_is_exchanged_on_that_disk(newest_peer: Peer, tmp_path: Path) -> None:
+    class HostWithLogDisk(LocalHost):
+        def disk(self, path: Path) -> DiskSpace | None:
+            found = super().disk(path)
+            return replace(found, mount_point=str(disk)) if found and path.is_relative_to(disk) else found
+
+    snapshot = tmp_path / "etcd.db"
+    snapshot.write_bytes(golden.snapshot("3.6.16"))
+    with ControlPlane(tmp_path / "host", newest_peer, starts=False) as plane:
+        disk = plane.data / "fast"
+        (disk / "wal").mkdir(parents=True)
+        plane.write_manifest("etcd", plane.etcd_command(f"--wal-dir={DATA}/fast/wal"), mounts={DATA: DATA, PKI: PKI})
+        member, log = plan_on(HostWithLogDisk(plane.root), RecoverOptions(snapshot)).renames
+        assert (member.live, log.live) == (plane.data / "member", disk / "wal")
+        assert {log.restored.parent, log.kept.parent, log.rejected.parent} == {disk}
+
+
 def test_a_data_directory_that_is_a_mount_point_stays_mounted(newest_peer: Peer, tmp_path: Path) -> None:
     snapshot = tmp_path / "etcd.db"
     snapshot.write_bytes(golden.snapshot("3.6.16"))

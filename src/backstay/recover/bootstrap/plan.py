@@ -326,14 +326,15 @@ def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | 
         target = data / f"recover-{identifier}"
         exchanges = [DirectoryExchange.of(data / "member", identifier, target / "member")]
     else:
-        exchange = DirectoryExchange.of(data, identifier, parts=_owned_by_etcd(data, log))
+        parts = _owned_by_etcd(data, None if facts.is_log_on_other_mount else log)
+        exchange = DirectoryExchange.of(data, identifier, parts=parts)
         target, exchanges = exchange.restored, [exchange]
     if log is None:
         return target, None, tuple(exchanges)
     inside = next(
         (directory_exchange for directory_exchange in exchanges if log.is_relative_to(directory_exchange.live)), None
     )
-    if inside is not None:
+    if inside is not None and not facts.is_log_on_other_mount:  # no rename leaves a file system
         return target, inside.restored / log.relative_to(inside.live), tuple(exchanges)
     exchanges.append(DirectoryExchange.of(log, identifier))
     return target, exchanges[-1].restored, tuple(exchanges)

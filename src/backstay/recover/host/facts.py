@@ -86,6 +86,7 @@ class HostFacts:
     has_database: bool = True
     other_api_servers: tuple[int, ...] = ()
     """The processes of kube-apiserver, if that is not among the `components`."""
+    is_log_on_other_mount: bool = False
 
     @property
     def cluster_name(self) -> str:
@@ -167,6 +168,7 @@ def gather_host(
         data_directory=data_directory,
         is_mount_point=is_mount_point,
         log_directory=log_directory,
+        is_log_on_other_mount=_is_on_other_mount(host, log_directory, mount),
         owner=_owner(host, etcd, data_directory),
         disk=mount,
         api_server_port=api_server_port,
@@ -186,6 +188,12 @@ def _is_mount_point(directory: Path, mount: DiskSpace | None) -> bool:
         return False
     is_mounted = mount is not None and mount.mount_point == str(directory)
     return is_mounted or directory.stat().st_dev != directory.parent.stat().st_dev
+
+
+def _is_on_other_mount(host: Host, log_directory: Path | None, data_mount: DiskSpace | None) -> bool:
+    """Whether the log has a disk of its own, which may be mounted inside the data directory."""
+    mount = host.disk(log_directory) if log_directory is not None else None
+    return mount is not None and data_mount is not None and mount.mount_point != data_mount.mount_point
 
 
 def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | None = None) -> dict[str, Any]:
