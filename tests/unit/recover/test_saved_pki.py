@@ -148,3 +148,16 @@ def test_the_saved_keys_are_no_longer_awaited_once_the_host_has_got_yet_others(t
     assert awaited_pki(LocalHost(tmp_path), LocalDisk(), NOW) is not None
     write_files(tmp_path, ClusterKeys().files())
     assert awaited_pki(LocalHost(tmp_path), LocalDisk(), NOW) is None
+
+
+def test_a_rollback_after_a_renewal_puts_a_certificate_back_together_with_its_key(tmp_path: Path) -> None:
+    """The certificate of another host is only signed anew, but `kubeadm certs renew` replaces its key too."""
+    pki = installed_again(tmp_path, LocalDisk())
+    write_files(tmp_path, NEW.files("cp2"))
+    before = read_files(tmp_path)
+    pki.install(SystemClock())
+    renewed = OLD.files("cp2")
+    for path in (SERVER, SERVER.replace(".crt", ".key")):
+        LocalHost(tmp_path).path(path).write_bytes(renewed[path])
+    pki.uninstall(SystemClock())
+    assert read_files(tmp_path) == before

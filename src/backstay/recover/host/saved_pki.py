@@ -2,7 +2,7 @@
 
     pki/saved/           the files of the backup, so that no later step needs a repository or an identity
     pki/host-keys        a hash of the keys that the host had then
-    pki/change/before/   each file that is replaced; the directory `change` appears before any of them changes
+    pki/change/before/   each file that is replaced, and its key; the directory `change` appears before any of them changes
     pki/change/after/    its new content
     pki/change/renewed/  what a rollback has found there instead, such as a renewed certificate
     pki/done             the programs run with the saved keys
@@ -21,6 +21,7 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay.backups.companions.paths import KUBECONFIG, PKI
+from backstay.backups.companions.places import keys_of
 from backstay.durable import Disk, durable_directory, make_directories, make_parents, rewrite, translated, write_durable
 from backstay.durable.state_directory import CLUSTER_JOURNALS, RECOVERY_JOURNALS
 from backstay.host import Host
@@ -80,7 +81,7 @@ class SavedPki:
         if not self._directory.is_dir():
             return
         if not self._change.is_dir():
-            after = change_on(self._host, self.read(), clock.now()).files
+            after = _with_private_keys(self._host, change_on(self._host, self.read(), clock.now()).files)
             with translated(self._change), durable_directory(self._disk, self._change) as temporary:
                 self._write_tree(temporary / "before", {path: self._host.path(path).read_bytes() for path in after})
                 self._write_tree(temporary / "after", after)
@@ -141,6 +142,12 @@ def journal_directories(host: Host) -> Sequence[Path]:
     """The directories of all recoveries of this host, with and without --hosts; the newest first."""
     journals = (path for top in (RECOVERY_JOURNALS, CLUSTER_JOURNALS) for path in journal_lines.paths(host.path(top)))
     return sorted((path.parent for path in journals), key=lambda directory: directory.name, reverse=True)
+
+
+def _with_private_keys(host: Host, changed: Files) -> Files:
+    """`changed`, and the keys that stay beside its certificates. A renewal replaces both, so a rollback needs both."""
+    beside = (key for path in changed for key in keys_of(path))
+    return {**_read_files(host, beside), **changed}
 
 
 def _present(host: Host, saved: Files) -> dict[str, bytes]:
