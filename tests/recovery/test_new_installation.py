@@ -160,3 +160,25 @@ def test_all_hosts_get_the_saved_keys_from_the_backup_of_one(is_later: bool, new
         laptop.json("recover", "--rollback", "--yes")
         hosts.wait_ready()
         assert [read_files(plane.root) for plane in hosts] == new_files
+
+
+def test_a_second_recovery_does_not_take_the_keys_that_the_first_has_left_for_rotated_ones(host: ProtectedHost) -> None:
+    (first,) = host.json("list")
+    assert host.run("recover", "--yes") == ExitStatus.WARNINGS, host.err
+    again = ("recover", "--yes", "--at", first["id"], "--cluster-name", "cp1")
+    assert host.run(*again) == ExitStatus.WARNINGS, host.err
+    assert "locks out" in host.err and "recover --pki restore" in host.out
+    host.json("recover", "--pki", "restore", "--yes")
+    assert has_saved_keys(host.plane)
+
+
+def test_a_second_recovery_brings_the_awaited_keys_on_request_although_its_backup_has_the_new_ones(
+    host: ProtectedHost,
+) -> None:
+    plane, new_files = host.plane, read_files(host.plane.root)
+    assert host.run("recover", "--yes") == ExitStatus.WARNINGS, host.err
+    host.json("backup", "near", "--with-companions", "kubeadm")
+    host.json("recover", "--yes", "--at", "latest", "--cluster-name", "cp1", "--pki", "restore")
+    assert (has_saved_keys(plane), count_keys(plane)) == (True, KEYS)
+    host.json("recover", "--rollback", "--yes")
+    assert read_files(plane.root) == new_files

@@ -13,6 +13,7 @@ from datetime import datetime
 from enum import Enum, StrEnum, auto
 
 from backstay.backups.companions.paths import PKI, SERVICE_ACCOUNT_KEYS
+from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.history.relation import Relation
 from backstay.host import Host
@@ -20,7 +21,7 @@ from backstay.host.discovery import HostFiles
 from backstay.host.manual import ManualHost
 from backstay.recover.host.pki_change import has_other_keys, is_internal, public_key_path
 from backstay.recover.host.plan import PkiAction
-from backstay.recover.host.saved_pki import change_on, pki_among
+from backstay.recover.host.saved_pki import awaited_pki, change_on, pki_among
 from backstay.recover.sources.authority import PUBLISHED
 from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.member import LocalMember
@@ -90,7 +91,20 @@ def find_lockout(source: Reading, comparison: SourceComparison, host: Host, file
             f"the saved keys cannot replace {', '.join(left)}, so {'; and '.join(dict.fromkeys(left.values()))} "
             f"are locked out. `{backup.command_for_companions('saved-keys')}` writes the saved files",
         )
-    return Lockout(reason=_reason(source, comparison), saved=saved if changed else {}, notices=notices)
+    reason = _reason(source, comparison)
+    if reason is Reason.ROTATION and changed and awaited_pki(host, LocalDisk(), now) is not None:
+        reason = Reason.UNKNOWN  # an earlier recovery has put the saved data beside the keys of a new installation
+    return Lockout(reason=reason, saved=saved if changed else {}, notices=notices)
+
+
+def with_awaited_keys(
+    lockout: Lockout, source: Reading, comparison: SourceComparison, host: Host, now: datetime
+) -> Lockout:
+    """For --pki restore. After a recovery that has left the keys of a new installation, the backups have only those."""
+    awaited = None if lockout.saved else awaited_pki(host, LocalDisk(), now)
+    if awaited is None or _reason(source, comparison) is Reason.NEW_INSTALLATION:
+        return lockout
+    return Lockout(saved=awaited.read())
 
 
 def replaced_keys(saved: Sequence[CompanionFile], files: HostFiles) -> dict[str, str]:

@@ -43,7 +43,7 @@ from backstay.recover.host.encryption_keys import (
 )
 from backstay.recover.host.facts import HostFacts, files_of
 from backstay.recover.host.kubernetes_release import release_notices
-from backstay.recover.host.lockout import find_lockout
+from backstay.recover.host.lockout import PkiWish, find_lockout, with_awaited_keys
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import Candidate, Kind
@@ -151,6 +151,9 @@ class SourceChooser(Closing):
         choice = replace(choice, notices=(*release_notices(reading, files, found), *choice.notices))
         if staged is None and not choice.local.reads_log_of(member.files):
             options = replace(options, lockout=find_lockout(reading, comparison, host, files, self._clock.now()))
+        if staged is None and options.pki is PkiWish.RESTORE:
+            lockout = with_awaited_keys(options.lockout, reading, comparison, host, self._clock.now())
+            options = replace(options, lockout=lockout)
         if staged is not None and reading.candidate.is_incomplete:
             choice = replace(choice, notices=(_INCOMPLETE, *choice.notices))
         reader = comparison.reader
