@@ -227,7 +227,8 @@ class Visit:
             if (live := state.live) is not None:
                 hidden = self.cache.remembered((self.dataset.name, "v2"), live.keys_of_version_2)
                 self.remarks += () if hidden is None else (hidden.sentence,)
-                self._origin, self.is_cheap = source.describe(), len(state.index) <= _FOLLOWED_KEYS
+                self._origin = source.describe()
+                self.is_cheap = len(state.index) <= _FOLLOWED_KEYS
             yield state
 
     @contextmanager
@@ -256,7 +257,8 @@ class Visit:
         """
         at, revision, _ = self.moment if moment is None else moment
         index = words.index("SOURCE")
-        before, after = (*words[:index], self.dataset.source_of(at)), list(words[index + 1 :])
+        before = (*words[:index], self.dataset.source_of(at))
+        after = list(words[index + 1 :])
         if at:
             after += ["--at", f"{self._id(at)}@{revision}" if revision else at]
         elif revision:

@@ -83,7 +83,8 @@ def _full_disks(directories: Iterable[Path]) -> Iterator[str]:
     seen = set()
     for directory in directories:
         with suppress(OSError):
-            device, free = directory.stat().st_dev, shutil.disk_usage(directory).free
+            device = directory.stat().st_dev
+            free = shutil.disk_usage(directory).free
             if device not in seen and free < _FULL_BYTES:
                 yield f"the disk of {directory} is full ({size_text(free)} left)"
             seen.add(device)

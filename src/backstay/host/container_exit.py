@@ -56,7 +56,8 @@ def last_exit(host: Host, etcd: Installation, name: str) -> ContainerExit | None
 def _of_docker(host: Host, container: str) -> ContainerExit | None:
     settings = docker.settings_of(HostFiles(host.root), container)
     state = mapping_of(settings.get("State"))
-    status, restarts = state.get("ExitCode"), settings.get("RestartCount")
+    status = state.get("ExitCode")
+    restarts = settings.get("RestartCount")
     if not isinstance(status, int) or (state.get("Running") and not state.get("Restarting")):
         return None
     reason = "OOMKilled" if state.get("OOMKilled") else ""

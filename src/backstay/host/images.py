@@ -103,7 +103,8 @@ def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_
     """Ask the runtime for the images of the pods in `manifests`, and for the pause image. This takes at most about `seconds`."""
     files = HostFiles(host.root)
     settings = _kubelet_settings(host, files)
-    socket, needed = runtime_socket(host), _needed(manifests)
+    socket = runtime_socket(host)
+    needed = _needed(manifests)
     if not socket:
         return ImageState("", needed, why="the kubelet's settings do not name its container runtime")
     state = ImageState(f"unix://{socket}", needed)

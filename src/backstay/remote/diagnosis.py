@@ -167,7 +167,8 @@ def has_setup(session: Session) -> bool:
 def examine_host(session: Session, name: str, asked: Examination) -> HostDiagnosis:
     """Runs on the host: `doctor` with the checks that are `asked` for. Changes nothing."""
     host, environment = session.host, session.environment
-    checks, skipped = asked.checks, asked.skipped
+    checks = asked.checks
+    skipped = asked.skipped
 
     def search() -> Search:
         found = search_for(asked.login.settings(environment), asked.data_dir, None, (), host, environment, selects=True)

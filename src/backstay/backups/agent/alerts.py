@@ -184,7 +184,8 @@ def due_message(
 
 def _last_message(cluster: str, trouble: Trouble, topic: Topic) -> Message:
     """The message with which an alert ends."""
-    subject, text = topic.ok, topic.ok_text.format(socket.gethostname())
+    subject = topic.ok
+    text = topic.ok_text.format(socket.gethostname())
     if trouble.is_switched_off:
         subject = _SWITCHED_OFF
         text = f"On {socket.gethostname()}, backstay no longer reports it, because backstay.toml has changed.\n"

@@ -147,7 +147,8 @@ def _row_plain(row: HostDiagnosis) -> dict[str, object]:
 
 
 def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose: bool) -> str:
-    sheet, command = diagnosis.sheet, diagnosis.next_command
+    sheet = diagnosis.sheet
+    command = diagnosis.next_command
     is_wanted = is_needed(
         sheet, diagnosis.fault, cause=diagnosis.cause, decision=diagnosis.decision, next_command=command
     )

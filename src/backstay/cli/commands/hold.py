@@ -137,7 +137,7 @@ def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reas
     again = suggest(OWN, "backstay hold add {} --reason {}{}", chosen.first.id, reason, limit)
     status = warn_of_failures(copies, call.reporting, "did not get the hold", again=again)
     marked = in_state((one for one in copies.backups if one.has_id(chosen.first.id)), State.MARKED)
-    for place in marked[0].places if marked else ():
+    for place in (place for one in marked for place in one.places):
         call.reporting.warn(f"{place} did not get the hold, because its copy of this backup is marked for deletion")
     return ExitStatus.WARNINGS if unlocked or marked else status
 

@@ -110,7 +110,8 @@ class SourceArgument(CompletedArgument):
         **attributes: Any,
     ) -> None:
         super().__init__(*args, **attributes)
-        self._before_text, self._with_archive = before_text, with_archive
+        self._before_text = before_text
+        self._with_archive = with_archive
         self._before_type, self._before_command = before_type, before_command
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:

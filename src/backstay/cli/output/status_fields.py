@@ -14,7 +14,9 @@ from backstay.cli.output.json_yaml import Plain
 
 def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
     """The state of a cluster for JSON and YAML; keys are stable."""
-    promise, rebuilt, lost = cluster.promised, cluster.rebuilt, cluster.lost_now
+    promise = cluster.promised
+    rebuilt = cluster.rebuilt
+    lost = cluster.lost_now
     return {
         "cluster": cluster.cluster,
         **({"config": cluster.config} if cluster.config else {}),

@@ -29,10 +29,14 @@ def data_cells(facts: Facts, own: str) -> list[Cell]:
 
 def quota_cells(facts: Facts, own: str) -> Iterator[Cell]:
     """The database of each member that has answered."""
+    if facts.live is None:
+        return
     quotas = {member.name: member.reading.quota_bytes for member in facts.vitals if member.reading is not None}
-    for health, status in facts.live.statuses if facts.live is not None else ():
-        draft, name = CellDraft(), name_of(health, facts, own)
-        size, quota = status.database_size_bytes, status.quota_bytes or quotas.get(name, 0)
+    for health, status in facts.live.statuses:
+        draft = CellDraft()
+        name = name_of(health, facts, own)
+        size = status.database_size_bytes
+        quota = status.quota_bytes or quotas.get(name, 0)
         draft.add(size_text(size) + (f" of {size_text(quota)}" if quota > 0 else ""), is_unusual=0 < quota <= size)
         draft.add(f"revision {status.header.revision}")
         yield from draft.cells(Row.DATABASE, name, is_local=name == own)
@@ -70,7 +74,8 @@ def _add_disk(draft: CellDraft, disk: DiskSpace, *, serves: bool) -> None:
 
 def _what_is_left(facts: Facts) -> CellDraft:
     """The files of a member that does not serve, and the other places with its data."""
-    draft, stored = CellDraft(), facts.stored
+    draft = CellDraft()
+    stored = facts.stored
     if isinstance(stored, Unknown):
         draft.mark(f"not read: {stored.why}")
     elif isinstance(stored, StoredFacts):

@@ -24,7 +24,8 @@ def load_cells(member: Vitals, members: Sequence[Vitals]) -> list[Cell]:
     if member.reading is None:
         return []
     signs = {one.sign for one in find_symptoms(members) if one.member == member.name and one.course is not Course.OVER}
-    life, watched = period_until(member.reading, None), member.observation.period
+    life = period_until(member.reading, None)
+    watched = member.observation.period
     is_slow = Sign.REQUESTS in signs
     drafts = {
         Row.SYNCS: _syncs(member, watched if watched is not None and watched.gain.syncs else life, is_slow=is_slow),
@@ -43,7 +44,8 @@ def probe_cells(facts: Facts, own: str) -> list[Cell]:
 
 
 def _syncs(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
-    draft, gain = CellDraft(), period.gain
+    draft = CellDraft()
+    gain = period.gain
     if not gain.syncs:
         draft.add("none yet")
         return draft
@@ -56,7 +58,8 @@ def _syncs(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
 
 
 def _requests(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
-    draft, gain = CellDraft(), period.gain
+    draft = CellDraft()
+    gain = period.gain
     logged = member.events(EventKind.SLOW_REQUEST)
     if logged:
         slowest = max(logged, key=lambda event: event.seconds)

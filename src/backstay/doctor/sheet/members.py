@@ -14,7 +14,7 @@ from backstay.doctor.vitals.symptoms import Sign, find_symptoms
 from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import share_an_endpoint
 from backstay.etcd.health import LAG_LIMIT, EndpointHealth
-from backstay.etcd.messages.results import AlarmType, MemberStatus
+from backstay.etcd.messages.results import AlarmType, Member, MemberStatus
 from backstay.https.loopback import is_loopback
 from backstay.text.plural import counted
 from backstay.text.values import hex_id
@@ -30,10 +30,17 @@ def own_name(facts: Facts) -> str:
     return next(local, name)
 
 
+def _asked(facts: Facts) -> tuple[EndpointHealth, ...]:
+    return facts.live.healths if facts.live is not None else ()
+
+
+def _listed(facts: Facts) -> tuple[Member, ...]:
+    return facts.live.members if facts.live is not None else ()
+
+
 def is_own_host(facts: Facts) -> bool:
     """Whether doctor has looked for an etcd on this host, and none has answered."""
-    healths = facts.live.healths if facts.live is not None else ()
-    is_asked_here = all(is_loopback(health.endpoint.host) for health in healths)
+    is_asked_here = all(is_loopback(health.endpoint.host) for health in _asked(facts))
     return facts.discovery is not None and facts.own_answer is None and is_asked_here
 
 
@@ -43,13 +50,13 @@ def name_of(health: EndpointHealth, facts: Facts, own: str) -> str:
     if facts.has_own_etcd and facts.installation is not None and share_an_endpoint(url, facts.installation.client_urls):
         return own
     member_id = health.status.header.member_id if health.status is not None else None
-    for member in facts.live.members if facts.live is not None else ():
+    for member in _listed(facts):
         if member.member_id == member_id or (member_id is None and share_an_endpoint(url, member.client_urls)):
             return member.name or hex_id(member.member_id)
     for peer in facts.peers:
         if peer.url and share_an_endpoint(url, [peer.url]):
             return peer.name
-    is_only = facts.live is not None and len(facts.live.healths) == 1
+    is_only = len(_asked(facts)) == 1
     return own if is_only and is_own_host(facts) else f"{health.endpoint.host}:{health.endpoint.port}"
 
 
@@ -58,14 +65,14 @@ def member_cells(facts: Facts, own: str) -> Iterator[Cell]:
     clusters = {answer.cluster_id for answer in facts.peer_answers}
     if facts.live is not None:
         clusters |= {status.header.cluster_id for _, status in facts.live.statuses}
-    for health in facts.live.healths if facts.live is not None else ():
+    for health in _asked(facts):
         name = name_of(health, facts, own)
         yield from _answer(health, name, facts).cells(Row.ETCD, name, is_local=name == own)
         header = health.status.header if health.status is not None else None
         ids = (header.member_id, header.cluster_id) if header is not None else (0, 0)
         address = _address(f"{health.endpoint.host}:{health.endpoint.port}", *ids, are_apart=len(clusters) > 1)
         yield from address.cells(Row.ADDRESS, name, is_local=name == own)
-    listed = facts.live.members if facts.live is not None and facts.serves else ()
+    listed = _listed(facts) if facts.serves else ()
     for peer in facts.peers:
         if listed and not peer.listens and all(member.name != peer.name for member in listed):
             continue  # it has left the cluster
@@ -100,7 +107,8 @@ def _add_blocked_links(draft: CellDraft, member: MemberState) -> None:
 
 
 def _answer(health: EndpointHealth, name: str, facts: Facts) -> CellDraft:
-    draft, status = CellDraft(), health.status
+    draft = CellDraft()
+    status = health.status
     if status is not None and not status.leader:
         draft.mark("no leader")
     is_refused_as_learner = status is not None and status.is_learner and status.leader
@@ -170,7 +178,7 @@ def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
     """Add what the member itself reports."""
     if member.reading is None:
         return
-    listed = facts.live.members if facts.live is not None else ()
+    listed = _listed(facts)
     others = {hex_id(one.member_id) for one in listed if one.name} - {member.id}
     connected = others.intersection(member.reading.connected)
     if len(listed) == 1:

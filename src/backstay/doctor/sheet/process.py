@@ -98,7 +98,8 @@ def _count_restarts(facts: Facts, member: Vitals | None) -> int:
 
 
 def _supervisor(facts: Facts, *, is_failing: bool) -> CellDraft:
-    draft, etcd = CellDraft(), facts.installation
+    draft = CellDraft()
+    etcd = facts.installation
     if facts.masked_unit is not None and not facts.serves:
         draft.mark(f"{facts.masked_unit.name} is masked")
     if etcd is None:
@@ -166,7 +167,8 @@ def _klog_message(line: str) -> str:
 
 
 def _last_end(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> CellDraft:
-    draft, is_down = CellDraft(), not facts.etcd_processes and facts.own_answer is None
+    draft = CellDraft()
+    is_down = not facts.etcd_processes and facts.own_answer is None
     is_unusual = is_down or is_restarting
     if is_down:
         for log in (facts.log, facts.server_log):

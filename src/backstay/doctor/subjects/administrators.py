@@ -49,7 +49,7 @@ def locked_out(facts: Facts, proof: Finding) -> Advice:
     if result.has_binding:
         look = suggest(READ_ONLY, "sudo kubectl describe clusterrolebinding {} --kubeconfig {}", *_BINDING)
         return Decision(f"{SUPER_ADMIN_CONF} still works: correct the binding {ADMIN_BINDING}, or its role", look)
-    why = f"the binding {ADMIN_BINDING} is gone; {SUPER_ADMIN_CONF} needs none"
+    why = f"the binding {ADMIN_BINDING} is gone. Unless that was intended, the next command brings it back"
     if facts.repositories:
         return suggest(OWN, "sudo backstay kube restore clusterrolebinding/{} --kubeconfig {}", *_BINDING, note=why)
     create = "sudo kubectl create clusterrolebinding {} --clusterrole cluster-admin --group {} --kubeconfig {}"

@@ -23,9 +23,8 @@ from backstay.durable.state_directory import REPAIR_SNAPSHOTS
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, advice, suggest
 from backstay.errors.unknown import known
-from backstay.formats import data_directory, startup_check
+from backstay.formats import data_directory, raft_snapshot, startup_check
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
-from backstay.formats.raft_snapshot import RAFT_SNAPSHOT_MISSING
 from backstay.formats.wal import reader
 from backstay.host.bootstrap_guard_manifest import is_guarded
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
@@ -146,7 +145,7 @@ def _usual_codes(stored: StoredFacts, facts: Facts) -> set[str]:
     codes = {DIRECTORY_NO_MEMBER.code} if facts.is_new else set()
     written_by = minor_of(stored.inspection.contents.storage_version) if stored.inspection is not None else None
     if written_by is not None and written_by >= (3, 7):
-        codes.add(RAFT_SNAPSHOT_MISSING.code)
+        codes.add(raft_snapshot.RAFT_SNAPSHOT_MISSING.code)
     return codes
 
 

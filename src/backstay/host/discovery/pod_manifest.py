@@ -164,7 +164,8 @@ def liveness_url(container: Mapping[str, object]) -> str:
     """The address of a container's liveness probe; empty unless that uses HTTP."""
     request = mapping_of(mapping_of(container.get("livenessProbe")).get("httpGet"))
     named = {port.get("name"): port.get("containerPort") for port in _mappings(container.get("ports"))}
-    port, host = request.get("port"), str(request.get("host", ""))
+    port = request.get("port")
+    host = str(request.get("host", ""))
     if isinstance(port, str):
         port = named.get(port)
     return f"http://{f'[{host}]' if ':' in host else host}:{port}" if isinstance(port, int) else ""

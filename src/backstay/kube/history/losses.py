@@ -37,7 +37,8 @@ from backstay.sources.repository.source import RepositorySource
 from backstay.sources.selection import Selection, seek_among
 from backstay.text.values import Revision
 
-NEAR, NEAR_WRITES = timedelta(minutes=1), 100
+NEAR = timedelta(minutes=1)
+NEAR_WRITES = 100
 """The longest pause within one accident: in time, or in writes if the times are unknown."""
 _PARTS = (30_000, 200_000)
 """How many revisions the first readings of a long history go back."""

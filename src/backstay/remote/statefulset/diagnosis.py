@@ -92,7 +92,8 @@ def _diagnose_without_jobs(volumes: Volumes, skipped: tuple[str, ...], now: floa
 
 def _with_pod_facts(rows: Sequence[HostDiagnosis], volumes: Volumes, now: float) -> list[HostDiagnosis]:
     """Add what the API server knows to the sheet, whose columns get the names of the pods."""
-    statefulset, pods = volumes.statefulset, {row.member: row.host for row in rows if row.member}
+    statefulset = volumes.statefulset
+    pods = {row.member: row.host for row in rows if row.member}
     completed = []
     for row in rows:
         member = next((member for member in row.vitals if member.is_local), None)

@@ -145,7 +145,8 @@ def _is_restarting(status: JsonObject, now: float) -> bool:
 
 
 def _last_end(status: JsonObject, log: Log | None, now: float) -> CellDraft:
-    draft, ended = CellDraft(), _ended(status)
+    draft = CellDraft()
+    ended = _ended(status)
     draft.mark(log.how_ended(quoted) if log is not None else "")
     if isinstance(code := ended.get("exitCode"), int):
         is_down = "running" not in mapping(status, "state")
