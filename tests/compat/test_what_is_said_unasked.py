@@ -379,6 +379,34 @@ def test_each_loss_names_the_last_saved_state_before_it(story: Story) -> None:
         story.hosts.must("backup")
 
 
+def test_an_etcd_that_goes_back_to_a_state_after_the_last_backup_is_not_ok(story: Story, tmp_path: Path) -> None:
+    story.live(2)
+    story.etcd.stop()
+    shutil.copytree(story.etcd.data_dir, tmp_path / "older")
+    story.etcd.start()
+    story.write(40)
+    story.live(2, writes=False)
+    story.hosts.wait(minutes=5)
+    story.etcd.kill()
+    shutil.rmtree(story.etcd.data_dir)
+    shutil.copytree(tmp_path / "older", story.etcd.data_dir)
+    story.etcd.start()
+    story.know(has_lost_data=True)
+
+    (alert,) = story.live(6)
+    assert "etcd has gone back" in alert
+    status = " ".join(story.status().split())
+    assert status.startswith("WARNING") and "[changes-lost]" in status
+    (time,) = re.findall(r"recover --at (\S+)`", status)
+    story.hosts.must("restore", "--at", time, "--to", "before.db")
+    assert story.hosts.must("keys", "before.db").count("/lasting/") == 40
+
+    story.know(has_lost_data=None)
+    story.hosts.wait(hours=24)
+    story.live(4)
+    assert story.status().startswith("OK")
+
+
 # --- the promise of its time ---
 
 

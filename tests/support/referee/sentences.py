@@ -18,7 +18,7 @@ _ALL_CLEAR = {
 }
 _ETCD_IS_WELL = re.compile(
     r"Nothing is broken|etcd serves now|etcd: +no problem|The trouble with the cluster \S+ is over|are saved again|"
-    r"The only member is healthy|etcd answers"
+    r"The only member is healthy|(?<!No )etcd answers"
 )
 _BACKUPS_ARE_WELL = re.compile(r"The backups are OK")
 _SILENT_MEMBER = re.compile(r"does not answer[^.(]*\(member (cp\d+)\b|\b(cp\d+) (?:has not run since|does not serve)")

@@ -375,10 +375,11 @@ def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[
 
 def _changes_findings(status: ClusterStatus, host: HostState) -> list[Finding]:
     until = status.changes_saved_until
+    lost = unsaved_changes.lost_findings(status.cluster, host.kept_changes, status.now)
     if until is None or not status.has_old_changes or not host.kept_changes:
-        return []
+        return lost
     finding = unsaved_changes.unsaved_finding(status.cluster, until, host.kept_changes, status.now)
-    return [_as_note_if(finding, is_advice=finding.code in host.accepted_codes)]
+    return [*lost, _as_note_if(finding, is_advice=finding.code in host.accepted_codes)]
 
 
 def future_finding(place: str, backup: str, time: datetime, now: datetime) -> Finding:

@@ -245,7 +245,8 @@ def _at_risk(cluster: ClusterStatus) -> str:
         return f"unknown, because no backup {'has a known age' if is_undated else 'was found'}"
     limit = "" if cluster.rpo is None else f"; the limit is {span_text(cluster.rpo)} (RPO)"
     if cluster.promised is not None and cluster.promised.changes_kept is not None:
-        limit = f"; each run saves them (limit: {span_text(LONGEST_PAUSE)})"
+        is_paused = bool(cluster.kept_changes) and all(report.paused for report in cluster.kept_changes.values())
+        limit = f"; {'the archive pauses' if is_paused else 'each run saves them'} (limit: {span_text(LONGEST_PAUSE)})"
     return f"the changes of the last {span_text(cluster.lost_now)}{limit}"
 
 
