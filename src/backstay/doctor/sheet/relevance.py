@@ -18,7 +18,9 @@ def is_needed(sheet: FactSheet, fault: Fault | None, *, cause: str, decision: st
         return False
     if cause == "none":
         return bool(sheet.marked)
-    if reads_log(next_command) or (fault is not None and fault.role in (Role.SYMPTOM, Role.TIMEOUT, Role.DELAY)):
+    if reads_log(next_command) and quotes_logs(sheet):
+        return True
+    if fault is not None and fault.role in (Role.SYMPTOM, Role.TIMEOUT, Role.DELAY):
         return True
     return cause == "unknown" or (cause in _ONLY_EFFECTS and bool(decision))
 
