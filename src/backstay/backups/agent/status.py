@@ -340,11 +340,12 @@ def judge(
     with known(cluster=cluster, repository=first):
         attempts = _attempt_findings(status.copies)
         diverged = divergence_findings(cluster, states, host.reports, host.differences)
-        own = (*host.lacking, *diverged, *_changes_findings(status, host))
+        of_storages = _storage_findings(status, deadline_after_change(entries, rpo, status.newest, host.configured))
+        own = (*host.lacking, *diverged, *_changes_findings(status, host, of_storages))
         of_hosts = _host_findings(cluster, own, host.problems, valid) | _unread_findings(copies, valid)
         findings = (
             *assessment_findings(cluster, states, host.reports, host.lacking),
-            *_storage_findings(status, deadline_after_change(entries, rpo, status.newest, host.configured)),
+            *of_storages,
             *attempts,
             *of_hosts,
         )
@@ -373,10 +374,12 @@ def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[
     return found
 
 
-def _changes_findings(status: ClusterStatus, host: HostState) -> list[Finding]:
+def _changes_findings(status: ClusterStatus, host: HostState, others: Sequence[Finding]) -> list[Finding]:
+    """If the `others` say that even the backups are overdue, unsaved changes are no news."""
     until = status.changes_saved_until
     lost = unsaved_changes.lost_findings(status.cluster, host.kept_changes, status.now)
-    if until is None or not status.has_old_changes or not host.kept_changes:
+    is_overdue = any(finding.code == RPO_BREACHED.code for finding in others)
+    if until is None or not status.has_old_changes or not host.kept_changes or is_overdue:
         return lost
     finding = unsaved_changes.unsaved_finding(status.cluster, until, host.kept_changes, status.now)
     return [*lost, _as_note_if(finding, is_advice=finding.code in host.accepted_codes)]
