@@ -42,6 +42,7 @@ def test_94_nights_with_one_outage_show_exactly_that_outage(
             os.utime(path, (now.timestamp(),) * 2)
             dated.add(path)
     now += timedelta(hours=7)
+    assert run(["run", "--once", "--quiet"], shell) == 0
     capsys.readouterr()
     assert run(["report", "--since", "90d", "--html", "report.html", "-o", "json"], shell) == 0
     (report,) = json.loads(capsys.readouterr().out)

@@ -254,7 +254,9 @@ def test_without_an_image_doctor_answers_from_the_status_and_the_log(pods: Simul
     assert wait_until(lambda: "terminated" in str(pods.pods), SystemClock(), timeout=60)
     status, answer = pods.run("doctor")
     assert (status, answer["cause"], pods.created_jobs) == (4, "etcd-not-running", [])
-    assert answer["next_command"].startswith("kubectl -n shop logs etcd-0")
+    (end,) = (cell for cell in answer["sheet"] if cell["row"] == "last end")
+    assert end["marked"] and "invalid database" in end["text"]
+    assert "logs" not in answer["next_command"], "the sheet quotes the log"
 
 
 @pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)

@@ -19,7 +19,7 @@ _READING = (
     r"openssl (x509 .*-noout|s_client|verify)",
     r"systemctl (--\S+ )*(status|cat|show|is-active|list-\S+)",
     r"(docker|podman|nerdctl|crictl) (logs|ps|inspect|images|info)",
-    r"kubectl (-n \S+ )?(get|describe|logs|exec .* -- etcdctl member list)|oc (get|adm wait-for-stable-cluster)",
+    r"kubectl (-n \S+ )?(get|describe|logs|port-forward|exec .* -- etcdctl member list)|oc (get|adm wait-for-stable-cluster)",
     r"talosctl (-n \S+ )?(get|logs|service etcd$)",
     r"kubeadm certs check-expiration|etcdctl (member list|endpoint|alarm list)",
     r"iptables -[SL]|nft list|ufw status|firewall-cmd --list-\S+",

@@ -52,5 +52,10 @@ def locked_out(facts: Facts, proof: Finding) -> Advice:
     why = f"the binding {ADMIN_BINDING} is gone. Unless that was intended, the next command brings it back"
     if facts.repositories:
         return suggest(OWN, "sudo backstay kube restore clusterrolebinding/{} --kubeconfig {}", *_BINDING, note=why)
-    create = "sudo kubectl create clusterrolebinding {} --clusterrole cluster-admin --group {} --kubeconfig {}"
-    return suggest(ROUTINE, create, ADMIN_BINDING, *_BINDING, note=why)
+    return suggest(
+        ROUTINE,
+        "sudo kubectl create clusterrolebinding kubeadm:cluster-admins --clusterrole cluster-admin "
+        "--group kubeadm:cluster-admins --kubeconfig {}",
+        SUPER_ADMIN_CONF,
+        note=why,
+    )

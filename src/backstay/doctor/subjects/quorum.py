@@ -306,7 +306,7 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
     is_local = facts.options is not None and all(is_loopback(endpoint.host) for endpoint in facts.options.endpoints)
     if is_local and facts.repositories and facts.installation is None and facts.own_answer is None:
         if _has_lost_its_files(facts):
-            why = "this host has backups, but etcd and its certificates are gone, as after `kubeadm reset`"
+            why = "this host has backups, but etcd and its certificates are gone, as after a reset of the node"
             return suggest(OWN, "sudo backstay recover", note=why)
         return Decision(
             "start the etcd of backstay.toml as usual, and run doctor again: it then compares the data with the backups"
