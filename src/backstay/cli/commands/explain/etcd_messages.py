@@ -210,6 +210,13 @@ MESSAGES: tuple[Message, ...] = (
         "no-access",
     ),
     Message(
+        ("you must be logged in to the server", "is forbidden: user ... kubernetes-admin"),
+        "The API server runs, but refuses the administrator.",
+        "sudo backstay doctor",
+        "renew the certificate in admin.conf, or bring its binding back",
+        "locked-out",
+    ),
+    Message(
         ("no resources found", "namespaces ... not found"),
         "If a cluster is healthy but empty after a restore, etcd uses another directory than the restored one.",
         "backstay doctor",
