@@ -129,7 +129,8 @@ def reboot(life: Installation) -> None:
         systemd = life.site.systemd[machine.name]
         systemd.systemctl(["stop", "kubelet"])
         machine.do("pkill --signal KILL --exact kube-apiserver || true; pkill --exact etcd")
-        eventually(lambda on=machine: not on.do("pgrep --exact etcd || true"), "etcd does not end")
+        alive = "pgrep --exact --runstates D,R,S,T etcd || true"  # a kubelet that is stopped reaps no process
+        eventually(lambda on=machine, line=alive: not on.do(line), "etcd does not end")
         life.user.let_timers_fire(2, 2, 2, off=machine)
         life.user.let_timers_fire(2)
         systemd.systemctl(["start", "kubelet"])
