@@ -15,7 +15,7 @@ from backstay.cli.output.fact_sheet import sheet_lines
 from backstay.doctor import checks
 from backstay.doctor.chain import Role
 from backstay.doctor.diagnosis import CAUSES, diagnose_with
-from backstay.doctor.facts import Facts
+from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.probes import members
 from backstay.doctor.repairs.etcd_start import has_other_reason
 from backstay.doctor.repairs.steps import Repair, WriteFile
@@ -27,14 +27,17 @@ from backstay.doctor.vitals.load import load_of
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.metrics_page import Metrics
+from backstay.formats.wal import Metadata
 from backstay.host.container_exit import ContainerExit
 from backstay.host.discovery import HostFiles, InstallationKind
 from backstay.host.discovery.static_pod import read_etcd
 from backstay.host.logs import message_of, parse_log
+from backstay.recover.bootstrap.survivors import NO_LOG
 from backstay.runtime.clock import SystemClock
+from backstay.text.values import ClusterId, MemberId
 from tests.support.incidents.doctor_triggers import FORBIDDEN, TRIGGERS
 from tests.support.incidents.vital_signs import gained, lives, logged, watched
-from tests.unit.doctor.healthy import API_SERVER, FACTS, INSTALLATION, NOW, URL, api_server, facts, live, log_of
+from tests.unit.doctor.healthy import API_SERVER, FACTS, INSTALLATION, NOW, URL, api_server, facts, live, log_of, peer
 
 REFUSED = EndpointHealth(
     Endpoint.parse(URL), problem=errors.ENDPOINT_UNREACHABLE.error("cannot connect", why="Connection refused")
@@ -119,6 +122,13 @@ def test_quick_restarts_that_may_be_upkeep_are_named_but_not_marked() -> None:
         "OK:    Nothing is wrong.",
         "PAST:  cp2 has just restarted, 2 times in all",
     ]
+
+
+def test_a_member_that_the_others_do_not_list_is_marked() -> None:
+    owner = Metadata(MemberId(2), ClusterId(1))
+    stored = StoredFacts(Path("/var/lib/etcd"), None, log=replace(NO_LOG, owner=owner))
+    removed = replace(DOWN, stored=stored, peers=(peer("cp3", "https://10.0.0.3:2379", True, True, ids=(3, 4)),))
+    assert texts(removed, Row.PEERS) == ["! cp3 lists only cp3, cp4"]
 
 
 def test_a_crash_without_a_line_is_shown_by_its_signal() -> None:

@@ -31,6 +31,7 @@ def quota_cells(facts: Facts, own: str) -> Iterator[Cell]:
     """The database of each member that has answered."""
     if facts.live is None:
         return
+    saved = max(facts.last_backups, key=lambda last: last.time).state.revision if facts.last_backups else 0
     quotas = {member.name: member.reading.quota_bytes for member in facts.vitals if member.reading is not None}
     for health, status in facts.live.statuses:
         draft = CellDraft()
@@ -39,6 +40,8 @@ def quota_cells(facts: Facts, own: str) -> Iterator[Cell]:
         quota = status.quota_bytes or quotas.get(name, 0)
         draft.add(size_text(size) + (f" of {size_text(quota)}" if quota > 0 else ""), is_unusual=0 < quota <= size)
         draft.add(f"revision {status.header.revision}")
+        if name == own and saved > status.header.revision and facts.serves:
+            draft.mark(f"the last backup has revision {saved}")
         yield from draft.cells(Row.DATABASE, name, is_local=name == own)
 
 

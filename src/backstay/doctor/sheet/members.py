@@ -169,6 +169,9 @@ def _failed_links(facts: Facts) -> CellDraft:
     if not isinstance(facts.lost_connections, Unknown):
         for name, lost in facts.lost_connections.items():
             draft.mark(f"{lost} of {LOSS_ATTEMPTS} packets to {name} were lost" if lost else "")
+    for answer in facts.serving_peers[:1]:
+        if answer.members and facts.identity.node_id and facts.identity.node_id not in answer.ids:
+            draft.mark(f"{answer.name} lists only {', '.join(sorted(answer.names))}")
     if facts.unused_peer_port is not None:
         draft.mark(f"nobody is connected to port {facts.unused_peer_port}")
     return draft
