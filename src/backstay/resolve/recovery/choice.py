@@ -149,12 +149,10 @@ class SourceChooser(Closing):
         )
         keys = self._plan_keys(api_servers, reading, choice)
         choice = replace(choice, notices=(*release_notices(reading, files, found), *choice.notices))
-        if staged is None and not choice.local.reads_log_of(member.files):
-            options = replace(options, lockout=find_lockout(reading, comparison, host, files, self._clock.now()))
-        if staged is None and options.pki is PkiWish.RESTORE:
-            lockout = with_awaited_keys(options.lockout, reading, comparison, host, self._clock.now())
-            options = replace(options, lockout=lockout)
-        if staged is not None and reading.candidate.is_incomplete:
+        if staged is None:
+            is_own_data = choice.local.reads_log_of(member.files)
+            options = self._with_lockout(options, reading, comparison, files, is_own_data=is_own_data)
+        elif reading.candidate.is_incomplete:
             choice = replace(choice, notices=(_INCOMPLETE, *choice.notices))
         reader = comparison.reader
         fetched = choice.local.fetched
@@ -172,6 +170,22 @@ class SourceChooser(Closing):
         return replace(
             options, snapshot=choice.local.path, choice=choice, host_facts=facts, new_files=staged, keys=keys
         )
+
+    def _with_lockout(
+        self,
+        options: RecoverOptions,
+        reading: Reading,
+        comparison: SourceComparison,
+        files: HostFiles,
+        *,
+        is_own_data: bool,
+    ) -> RecoverOptions:
+        """`options` with those whom the host's present keys would lock out of the restored cluster."""
+        now = self._clock.now()
+        lockout = options.lockout if is_own_data else find_lockout(reading, comparison, self._host, files, now)
+        if options.pki is PkiWish.RESTORE:
+            lockout = with_awaited_keys(lockout, reading, comparison, self._host, now)
+        return replace(options, lockout=lockout)
 
     def _plan_keys(
         self, api_servers: Mapping[str, HostKeys], reading: Reading, choice: SourceChoice
