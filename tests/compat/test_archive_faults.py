@@ -23,11 +23,13 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
+from backstay.formats.break_kind import BreakKind
 from backstay.repository.archive.batches import open_batch
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.selection import choose
 from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import open_breaks
 from backstay.runtime.clock import SystemClock
 from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd as Served
@@ -112,6 +114,8 @@ def test_an_etcd_that_was_restored_under_the_same_address_begins_a_new_lineage(
             following.reach(client)
     first = read_catalogue(repository).points[0]
     assert value_at(repository, f"{first.lineage}@{old[10]}") == b"old-10"
+    (hold,) = open_breaks(repository)
+    assert (hold.break_kind, hold.points) == (BreakKind.CHANGES_LOST, (first.id,))
 
 
 def test_a_raised_revision_is_a_hole_and_a_new_backup(

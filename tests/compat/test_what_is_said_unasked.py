@@ -17,6 +17,7 @@ import pytest
 
 from backstay.backups.agent import outage
 from backstay.etcd import Client, ConnectionOptions
+from backstay.history.break_check import BreakCheck
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
@@ -379,32 +380,76 @@ def test_each_loss_names_the_last_saved_state_before_it(story: Story) -> None:
         story.hosts.must("backup")
 
 
-def test_an_etcd_that_goes_back_to_a_state_after_the_last_backup_is_not_ok(story: Story, tmp_path: Path) -> None:
+def go_back_after_the_last_backup(story: Story, older: Path) -> None:
+    """etcd loses 30 keys that only the archive has."""
     story.live(2)
     story.etcd.stop()
-    shutil.copytree(story.etcd.data_dir, tmp_path / "older")
+    shutil.copytree(story.etcd.data_dir, older)
     story.etcd.start()
     story.write(40)
     story.live(2, writes=False)
     story.hosts.wait(minutes=5)
     story.etcd.kill()
     shutil.rmtree(story.etcd.data_dir)
-    shutil.copytree(tmp_path / "older", story.etcd.data_dir)
+    shutil.copytree(older, story.etcd.data_dir)
     story.etcd.start()
     story.know(has_lost_data=True)
 
-    (alert,) = story.live(6)
-    assert "etcd has gone back" in alert
-    status = " ".join(story.status().split())
-    assert status.startswith("WARNING") and "[changes-lost]" in status
-    (time,) = re.findall(r"recover --at (\S+)`", status)
-    story.hosts.must("restore", "--at", time, "--to", "before.db")
-    assert story.hosts.must("keys", "before.db").count("/lasting/") == 40
 
+def keys_of_the_advised_state(story: Story, file: str) -> int:
+    status = " ".join(story.status().split())
+    assert not status.startswith("OK")
+    (time,) = re.findall(r"recover --at ([0-9T:Z-]+)", status)
+    story.hosts.must("restore", "--at", time, "--to", file, "-i", story.hosts.key)
+    return story.hosts.must("keys", file).count("/lasting/")
+
+
+@pytest.mark.parametrize("first", ["idle run", "run with a backup", "backup by hand", "backup after many writes"])
+def test_an_etcd_that_goes_back_to_a_state_after_the_last_backup_is_not_ok(
+    story: Story, tmp_path: Path, first: str
+) -> None:
+    go_back_after_the_last_backup(story, tmp_path / "older")
+    if first == "run with a backup":
+        story.hosts.wait(days=1)
+    if first == "backup after many writes":
+        for _ in range(10):
+            story.write(5)
+    if first.startswith("backup"):
+        story.hosts.type("backup")
+
+    alerts = story.live(6)
+    assert ["etcd went back" in alert for alert in alerts if "has lost data" in alert] == [True], alerts
+    assert keys_of_the_advised_state(story, "before.db") == 40
+
+
+def test_a_run_that_is_killed_before_it_holds_the_lost_changes_leaves_that_to_the_next(
+    story: Story, tmp_path: Path
+) -> None:
+    go_back_after_the_last_backup(story, tmp_path / "older")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(BreakCheck, "finish", lambda *_: False)
+        story.hosts.type("backup")
+    for _ in range(2):
+        story.hosts.type("backup")
+    assert keys_of_the_advised_state(story, "before.db") == 40
+
+
+def test_lost_changes_are_kept_and_reported_until_a_person_gives_them_up(story: Story, tmp_path: Path) -> None:
+    story.edit(r"(?m)^keep_changes = .*", 'keep_changes = "1d"')
+    story.edit(r"(?m)^keep_daily = .*", "keep_daily = 2")
+    go_back_after_the_last_backup(story, tmp_path / "older")
+    story.live(2)
+    for _ in range(8):
+        story.hosts.wait(days=2)
+        story.write()
+        story.hosts.type("run", "--once")
+    assert keys_of_the_advised_state(story, "before.db") == 40
+
+    story.hosts.must("hold", "remove", "--reason", "intended")
     story.know(has_lost_data=None)
-    story.hosts.wait(hours=24)
+    story.hosts.must("backup")
     story.live(4)
-    assert story.status().startswith("OK")
+    assert "went back" not in story.status()
 
 
 # --- the promise of its time ---

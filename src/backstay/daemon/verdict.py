@@ -30,7 +30,7 @@ from backstay.backups.agent.record_spool import RecordSpool, entries_of_killed_r
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import ARCHIVE_PAUSE, ClusterStatus
-from backstay.backups.agent.status_findings import CHANGES_LOST, TROUBLE_OPEN
+from backstay.backups.agent.status_findings import TROUBLE_OPEN
 from backstay.backups.archive.status_files import read_reports
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
@@ -84,7 +84,7 @@ class RunVerdict:
         if status.troubles and not report.due:
             ask_other_hosts()
         self._tell_unsaved_changes(status, report, etcd)
-        self._tell(status, has_worked=bool(report.due) or any(one.code == CHANGES_LOST.code for one in status.findings))
+        self._tell(status, has_worked=bool(report.due))
         entry = entry_of(status, recorded_promise(self._cluster, self._promise), is_outage=etcd.is_lasting_outage)
         if self._last is None or is_news(entry, self._last.recorded):
             spool.add([entry])
@@ -133,8 +133,7 @@ class RunVerdict:
         fresh = [copy for copy, archive in archives if archive.until and now - archive.until <= ARCHIVE_PAUSE]
         reports = kept_changes(self._cluster, self._state)
         unsaved = (self._was_paused, etcd.serves_here) if unsaved_changes.is_behind(reports, now) else ()
-        lost = [finding.evidence for finding in unsaved_changes.lost_findings(name, reports, now)]
-        seen = repr((sorted(problem.key for problem in problems), fresh, unsaved, lost, etcd.is_lasting_outage))
+        seen = repr((sorted(problem.key for problem in problems), fresh, unsaved, etcd.is_lasting_outage))
         return hashlib.sha256(self._config.read_bytes() + seen.encode()).hexdigest()
 
     def _spool(self) -> RecordSpool:

@@ -12,6 +12,7 @@ class BreakKind(Enum):
 
     WENT_BACK = "etcd went back to an earlier revision: it was emptied or restored"
     OTHER_HISTORY = "etcd has another history: it was emptied or restored"
+    CHANGES_LOST = "etcd went back to an earlier state, and lacks changes that the archive has"
     KEYS_LOST = "etcd has lost many of its keys, more than `max_key_loss` allows"
     ALL_KEYS_LOST = "etcd has lost all keys of its users, more than `max_key_loss` allows"
     REVERTED = "the host that made it was reverted to an earlier state, and etcd may have gone back with it"
@@ -19,7 +20,9 @@ class BreakKind(Enum):
 
     @property
     def code(self) -> str:
-        """The word for it in a document, such as `went-back`."""
+        """The word for it in a document, such as `went-back`. 0.9.0 refuses other words than its own."""
+        if self is BreakKind.CHANGES_LOST:
+            return BreakKind.OTHER_HISTORY.code
         return self.name.lower().replace("_", "-")
 
     @property

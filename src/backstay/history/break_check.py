@@ -5,7 +5,7 @@
     check.finish(found, store(found.comparison), now)
 
     recall    read what this host remembers, and finish the work of a killed run
-    compare   look for a break between the last backup and the new one
+    compare   look for a break between the last backup, with the archive after it, and the new one
     note      write the new fingerprint as pending
     hold      keep the backups before a break (`break_holds`)
     release   end the holds whose data is back (`releases`)
@@ -53,6 +53,8 @@ class BreakCheck:
     """The counts of keys in the other copies of the cluster."""
     compare_aside: Callable[[Compared], Break | None] = lambda _: None
     """Compares the stored backup with fingerprints that the host keeps outside of `host`. Returns the break that it has held."""
+    lost_changes: Callable[[LastBackup], str] = lambda _: ""
+    """The evidence that etcd lacks changes which the archive has after a backup; empty if there is none."""
     fallback: LastBackup | None = None
     """The last backup while `host` has none, from a release that stored no fingerprints."""
 
@@ -68,6 +70,7 @@ class BreakCheck:
         """
         found, is_ready = self._recall(new)
         found = self._compare(found, may_be_ahead)
+        found = self._compare_with_archive(found)
         if is_ready and not found.is_overtaken:
             found = self._note(found, seed)
         if self.ledger.holds_first:
@@ -103,8 +106,11 @@ class BreakCheck:
         found = self._compare(Compared(new=backup, memory=memory, comparison=stored), lambda _: False)
         if stored.outcome is Outcome.REVERTED:
             return self._after_revert(found, stored.other)
-        if stored.outcome is Outcome.BREAK and found.broken is None:  # the host had only its `fallback`
-            broken = Break(BreakKind.OTHER_HISTORY, f"the backup {backup.name} has found that")
+        if stored.outcome is Outcome.BREAK and found.broken is None:
+            # The archive has shown the break, and a new lineage has begun. Or the host had only its `fallback`.
+            is_of_archive = bool(memory.remembered) and not self._share_lineage(memory.remembered[-1], backup)
+            kind = BreakKind.CHANGES_LOST if is_of_archive else BreakKind.OTHER_HISTORY
+            broken = Break(kind, f"the backup {backup.name} has found that")
             return replace(found, previous=stored.other, broken=broken, after_last=broken)
         return found
 
@@ -137,6 +143,21 @@ class BreakCheck:
             was_empty=before.is_empty,
             has_left_history=has_left,
         )
+
+    def _compare_with_archive(self, found: Compared) -> Compared:
+        """etcd may continue the last backup, and still lack later changes."""
+        last = found.last
+        if last is None or found.broken is not None or found.has_left_history:
+            return found
+        if found.new.state.recoveries_since(last.state):  # a person has chosen this state
+            return found
+        if found.new.state.encryption != last.state.encryption:  # every record has other bytes
+            return found
+        if not (evidence := self.lost_changes(last)):
+            return found
+        broken = Break(BreakKind.CHANGES_LOST, evidence)
+        _log.info("after the backup %s: %s", last.name, broken)
+        return replace(found, broken=broken, after_last=broken, has_left_history=True)
 
     def _after_revert(self, found: Compared, forgotten: str) -> Compared:
         broken = revert_break(found.new.state, self.ledger.id_of(forgotten), forgotten, self.max_key_loss)

@@ -26,7 +26,7 @@ class Break:
     @property
     def has_left_history(self) -> bool:
         """Whether etcd has left the history of the backup, and so also that of the later backups in it."""
-        return self.kind in (BreakKind.WENT_BACK, BreakKind.OTHER_HISTORY)
+        return self.kind in (BreakKind.WENT_BACK, BreakKind.OTHER_HISTORY, BreakKind.CHANGES_LOST)
 
     def __str__(self) -> str:
         return f"{self.kind.value} ({self.evidence})"

@@ -27,6 +27,7 @@ _HAPPENINGS = {
     BreakKind.NEW_HOSTS: "etcd may have lost data",
     BreakKind.WENT_BACK: "etcd was emptied or restored",
     BreakKind.OTHER_HISTORY: "etcd was emptied or restored",
+    BreakKind.CHANGES_LOST: "etcd went back to an earlier state",
     BreakKind.KEYS_LOST: "many keys were deleted",
     BreakKind.ALL_KEYS_LOST: "all keys of users were deleted",
     BreakKind.REVERTED: "the host of the backups was reverted (perhaps with etcd)",
@@ -153,6 +154,9 @@ class Event:
         kept, deletion = self.backup, self.deletion
         if kept.kind is None:
             return "Compare it", suggest(OWN, "sudo backstay recover --plan")
+        if kept.kind is BreakKind.CHANGES_LOST:
+            time = f"{self.last_saved:%Y-%m-%dT%H:%M:%SZ}"
+            return "Bring it back", suggest(OWN, "sudo backstay recover --at {}", time)
         if not (kept.kind.is_suspicion or self.is_over or (deletion and deletion.has_objects)):
             return "Bring it back", suggest(OWN, "sudo backstay doctor")
         source = state = fragment("{}", kept.source)

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from backstay import errors
+from backstay.formats.break_kind import BreakKind
 from backstay.history.breaks import ends_suspicion, find_break, has_returned_to, is_accepted, is_released_by_recovery
 from backstay.history.holds import settle_deletions
 from backstay.history.last_backups import LastBackup, LastBackups
@@ -26,7 +27,11 @@ def end_settled_holds(ledger: Ledger, host: LastBackups, found: Compared, max_ke
     if not found.comparison.series:
         return  # a backup that the host does not remember would get no hold if the data were lost again
     for hold in holds:
-        if not hold.kind.is_deletion and (names := list(_contained(hold, found, max_key_loss))):
+        if hold.kind.is_deletion:
+            continue
+        if hold.kind is BreakKind.CHANGES_LOST:  # etcd has never lacked the backup itself, but what came after it
+            continue
+        if names := list(_contained(hold, found, max_key_loss)):
             ledger.record_return(hold, names, found.new)
 
 

@@ -377,12 +377,11 @@ def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[
 def _changes_findings(status: ClusterStatus, host: HostState, others: Sequence[Finding]) -> list[Finding]:
     """If the `others` say that even the backups are overdue, unsaved changes are no news."""
     until = status.changes_saved_until
-    lost = unsaved_changes.lost_findings(status.cluster, host.kept_changes, status.now)
     is_overdue = any(finding.code == RPO_BREACHED.code for finding in others)
     if until is None or not status.has_old_changes or not host.kept_changes or is_overdue:
-        return lost
+        return []
     finding = unsaved_changes.unsaved_finding(status.cluster, until, host.kept_changes, status.now)
-    return [*lost, _as_note_if(finding, is_advice=finding.code in host.accepted_codes)]
+    return [_as_note_if(finding, is_advice=finding.code in host.accepted_codes)]
 
 
 def future_finding(place: str, backup: str, time: datetime, now: datetime) -> Finding:

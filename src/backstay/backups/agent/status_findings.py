@@ -193,15 +193,6 @@ CHANGES_UNSAVED = declare(
     "run `sudo backstay deploy systemd --start`",
     Route(Alert.ARCHIVE),
 )
-CHANGES_LOST = declare(
-    "changes-lost",
-    Severity.WARNING,
-    "etcd has gone back to an earlier state, as after a restore by hand, or with an older copy of its disk. It has all data of "
-    "the last backup, but lacks later changes that the archive has.",
-    "`backstay recover --at TIME` returns to the last state before that. If it was intended, do nothing: this warning ends after "
-    "a day",
-    Route(Alert.VERDICT, is_urgent=True),
-)
 ARCHIVE_FAILING = declare(
     "archive-failing",
     Severity.WARNING,

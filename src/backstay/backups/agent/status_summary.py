@@ -32,7 +32,6 @@ _PHRASES = {
     verdict.ARCHIVE_FAILING.code: "the archive in {} fails",
     verdict.ARCHIVE_GAP.code: "the archive in {} has a gap",
     verdict.ATTEMPT_FAILED.code: "the last attempt failed",
-    verdict.CHANGES_LOST.code: "etcd has gone back",
     verdict.CHANGES_UNSAVED.code: "the changes are not saved",
     verdict.COPY_BEHIND.code: "{} lacks the newest backup",
     verdict.COPY_TAMPERED.code: "{} is damaged, or was changed",

@@ -32,7 +32,7 @@ from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.continuity import HistoryEndsError, OtherHistoryError
 from backstay.backups.archive.other_hosts import last_batch_after
 from backstay.backups.archive.root_backup import archive_directory, newest_root
-from backstay.backups.archive.status_files import ArchiveReport, LostChanges, put_report, read_reports
+from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports
 from backstay.backups.create.host_state import lock_file
 from backstay.backups.room.spare_room import require_spare_room
 from backstay.durable.state_directory import StateDirectory
@@ -215,8 +215,6 @@ class TimerArchive:
                 return replace(before, paused="this host remembers no backup on which changes could build")
             if root is None:
                 return self._end(copy, before, HistoryEndsError("no backup was made since `keep_changes` was set"))
-            if before.lost is not None and before.lost.lineage != root.lineage:  # as after a recovery
-                before = replace(before, lost=None)
             if batch := last_batch_after(repository.store, root, before.other_batch):
                 return self._stand_by(copy, before, look, batch)
             before = replace(before, other_batch="", looks=())
@@ -315,24 +313,7 @@ class TimerArchive:
 
         with open_source() as source:
             jobs = {copy.name: partial(store, copy, source) for copy in copies}
-            results = self.workers.work(jobs, self.promised.copy_timeout.total_seconds())
-            for name in differs.keys() & results.keys():
-                self._note_lost_changes(name, results[name], source, taken)
-        return results
-
-    def _note_lost_changes(
-        self, name: str, result: Stored | errors.BackstayError, source: ReadCluster, now: datetime
-    ) -> None:
-        """Remember that etcd lacks archived changes, unless a hold says so, or a person has chosen that in a recovery."""
-        from backstay.history.fingerprint import recoveries_of
-
-        report = self._reports()[name]
-        if not isinstance(result, Stored) or result.is_break or result.manifest is None or report.until is None:
-            return
-        with source.open() as store:
-            is_recovered = any(recovery.raised_to > report.revision for recovery in recoveries_of(store))
-        if not is_recovered:
-            self._save(name, replace(report, lost=LostChanges(report.until, now, result.manifest.lineage)))
+            return self.workers.work(jobs, self.promised.copy_timeout.total_seconds())
 
     @contextmanager
     def _only_one(self, copy: RepositoryCopy) -> Iterator[None]:

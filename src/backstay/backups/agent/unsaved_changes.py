@@ -8,17 +8,14 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime, timedelta
 
-from backstay.backups.agent.status_findings import CHANGES_LOST, CHANGES_UNSAVED
+from backstay.backups.agent.status_findings import CHANGES_UNSAVED
 from backstay.backups.archive.status_files import ArchiveReport
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import OWN, advice, suggest
-from backstay.policy.retention.policy import DAY
 from backstay.text.plural import enumerated
 from backstay.text.times import moment_text
 
 LONGEST_PAUSE = timedelta(hours=1)
 """A rolling reboot or upgrade ends well before."""
-_SECOND = timedelta(seconds=1)
 
 
 def last_success(report: ArchiveReport) -> datetime | None:
@@ -51,19 +48,6 @@ def unsaved_finding(cluster: str, until: datetime, reports: Mapping[str, Archive
     reasons = [f"in {enumerated(names)}, {why}" for why, names in pauses(reports).items()]
     why = "; ".join(reasons) or "no run on this host has stored them"
     return CHANGES_UNSAVED.at(cluster, f"no changes were saved since {moment_text(until, now)} UTC: {why}")
-
-
-def lost_findings(cluster: str, reports: Mapping[str, ArchiveReport], now: datetime) -> list[Finding]:
-    """The finding about an etcd that has gone back to a state after its last backup, if that was noticed in the last day."""
-    lost = {name: report.lost for name, report in reports.items() if report.lost and now - report.lost.noticed < DAY}
-    if not lost:
-        return []
-    place = max(lost, key=lambda name: lost[name].until)
-    until = lost[place].until
-    recover = suggest(OWN, "sudo backstay recover --at {}", f"{until + _SECOND:%Y-%m-%dT%H:%M:%SZ}")
-    evidence = f"etcd has gone back, and lacks changes that {place} has saved up to {moment_text(until, now)} UTC"
-    remedy = advice("`{}` returns to that state. If it was intended, this warning ends after a day", recover)
-    return [CHANGES_LOST.at(cluster, evidence, remedy=remedy)]
 
 
 def pauses(reports: Mapping[str, ArchiveReport]) -> dict[str, list[str]]:

@@ -12,7 +12,7 @@ import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
@@ -24,17 +24,6 @@ if TYPE_CHECKING:
 _MODE = 0o600
 _FRESH_SECONDS = 100.0
 """A working archive reports every ten seconds, and one that cannot start every minute."""
-
-
-class LostChanges(NamedTuple):
-    """etcd has left the archive's history, which ends at `until`, but still continues the last backup. So no hold reports it.
-
-    The archive has begun again at the time `noticed`, in this `lineage`.
-    """
-
-    until: datetime
-    noticed: datetime
-    lineage: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +53,6 @@ class ArchiveReport:
     """The second of the batch with `revision`; 0 if a backup has that revision."""
     stuck_at: int = 0
     """The revision after which the last run could not read etcd's changes; 0 if it has read them all."""
-    lost: LostChanges | None = None
 
     def is_confirmed_by(self, archived: datetime | None) -> bool:
         """Whether a repository whose archive ends at `archived` still has the last batch."""
@@ -93,7 +81,6 @@ def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> N
         "other_batch": report.other_batch,
         "last_batch": report.last_batch,
         "stuck_at": report.stuck_at,
-        "lost": report.lost and [report.lost.until.timestamp(), report.lost.noticed.timestamp(), report.lost.lineage],
         "looks": report.looks,
         "is_abandoned": report.is_abandoned,
     }
@@ -126,12 +113,7 @@ def _decode(value: Any) -> ArchiveReport:
         stuck_at=int(value.get("stuck_at", 0)),
         looks=tuple((int(second), int(revision)) for second, revision in value.get("looks", ())),
         is_abandoned=bool(value.get("is_abandoned")),
-        lost=_decode_lost(*value["lost"]) if value.get("lost") else None,
     )
-
-
-def _decode_lost(until: float, noticed: float, lineage: str) -> LostChanges:
-    return LostChanges(datetime.fromtimestamp(until, UTC), datetime.fromtimestamp(noticed, UTC), str(lineage))
 
 
 def present_problems(state: Path, cluster: str, now: datetime) -> Mapping[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from backstay.backups.create.ledger import RepositoryLedger
@@ -15,7 +16,9 @@ from backstay.history.releases import release_if_continued
 from backstay.repository.lineage.catalogue import read_catalogue
 
 
-def break_check(ledger: RepositoryLedger, settings: BackupSettings) -> BreakCheck:
+def break_check(
+    ledger: RepositoryLedger, settings: BackupSettings, lost_changes: Callable[[LastBackup], str]
+) -> BreakCheck:
     """The check of the next backup. Raises `STATE_UNUSABLE`."""
     host = ledger.state.last_backups(ledger.cluster)
     return BreakCheck(
@@ -24,6 +27,7 @@ def break_check(ledger: RepositoryLedger, settings: BackupSettings) -> BreakChec
         settings.max_key_loss,
         counts_elsewhere=settings.counts_elsewhere,
         compare_aside=partial(_compare_with_earlier_host, ledger, settings.max_key_loss),
+        lost_changes=lost_changes,
         fallback=None if host.read() else _indexed_backup(ledger),
     )
 

@@ -9,10 +9,12 @@ import contextlib
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.archive.lost_changes import archived_end, missing_change
 from backstay.backups.archive.root_backup import archive_directory, expect_archive, put_root
 from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
 from backstay.backups.assessment.checks import Assessed, assess
@@ -178,7 +180,7 @@ def _commit(
     began = target.clock.monotonic()
     key = trusted_key(target.repository, target.state)
     content = _read(source, store, target.settings, progress)
-    check = break_check(target.ledger, target.settings)
+    check = break_check(target.ledger, target.settings, partial(_lost_changes, target, content, options))
     found = _compare(target, check, content, options)
     point = _write(target, key, content, found, options, progress)
     check.finish(found, point.manifest.id, target.clock.now())
@@ -259,6 +261,16 @@ def _compare(target: BackupTarget, check: BreakCheck, content: _Content, options
         return content.assessed.assessment.is_stale or began < last.time <= target.clock.now()
 
     return check.begin(new, seed=f"{target.state.directory} {new.time}", may_be_ahead=may_be_ahead)
+
+
+def _lost_changes(target: BackupTarget, content: _Content, options: BackupOptions, last: LastBackup) -> str:
+    """The evidence that the running etcd lacks what this host has archived after its `last` backup; empty if there is none."""
+    if not isinstance(content.source, ReadCluster):  # a file may be of any age
+        return ""
+    directory = archive_directory(target.state.directory, target.settings.cluster)
+    if (end := archived_end(directory, target.repository, last.id)) is None:
+        return ""
+    return options.differs or missing_change(end, content.store, content.source.newest_revision)
 
 
 def _write(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from backstay.formats.break_kind import BreakKind
 from backstay.history.breaks import continues_whole
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
@@ -28,6 +29,8 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
     remembered = found.memory.remembered
     if last is None:
         return LineageChange()
+    if found.broken is not None and found.broken.kind is BreakKind.CHANGES_LOST:
+        return LineageChange(found.broken.evidence)
     state = new.state
     present = lineage_of(last.id)
 

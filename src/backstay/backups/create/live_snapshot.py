@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import field
 from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
+from backstay import errors
 from backstay.backups.create.changed_records import Computing
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.errors.findings import Finding
@@ -35,6 +36,8 @@ class ReadCluster:
     scratch: Path
     computing: Computing = field(default_factory=Computing)
     """Computes the facts that every repository needs, once."""
+    newest_revision: Callable[[], int | None] = lambda: None
+    """Asks the cluster for the revision that it has now; None if it does not answer."""
 
     @property
     def current(self) -> Answer:
@@ -118,4 +121,15 @@ def read_cluster(
             "cluster": hex_id(member.status.header.cluster_id),
             "version": saved.etcd_version,
         }
-        yield ReadCluster(saved.path, saved, described, directory, computing)
+        yield ReadCluster(saved.path, saved, described, directory, computing, partial(_newest_revision, options))
+
+
+def _newest_revision(options: ConnectionOptions) -> int | None:
+    from backstay.etcd.change_stream import newest_revision
+    from backstay.etcd.client import Client
+
+    try:
+        with Client(options) as client:
+            return newest_revision(client.kv)
+    except errors.BackstayError:
+        return None

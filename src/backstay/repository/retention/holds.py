@@ -31,7 +31,7 @@ from backstay.runtime.quick_dataclass import dataclass
 PREFIX = "holds/"
 LONGEST_REASON = 500
 _DAMAGED = (errors.ObjectDamaged, errors.SignatureWrong)
-_BREAK_KINDS = {kind.code: kind for kind in BreakKind}
+_BREAK_KINDS = {kind.code: kind for kind in BreakKind if kind is not BreakKind.CHANGES_LOST}
 _ID = re.compile(r"[0-9a-f]{16}")
 _RELEASE = re.compile(r"([0-9a-f]{16})-released-[0-9a-f]{8}")
 
@@ -118,6 +118,8 @@ def put_hold(
     if document["format"] != FORMAT_1:
         if break_kind is not None:
             document["break"] = break_kind.code
+        if break_kind is BreakKind.CHANGES_LOST:
+            document["in_archive"] = True
         if repeats:
             document["repeats"] = repeats
     elif repeats:
@@ -224,9 +226,17 @@ def _decode_hold(repository: Repository, where: str, data: bytes) -> Hold:
         return replace(hold, break_kind=format_1.break_kind(hold.id, hold.reason))
     return replace(
         hold,
-        break_kind=fields.choice("break", _BREAK_KINDS) if fields.has("break") else None,
+        break_kind=_break_kind(fields),
         repeats=fields.text("repeats", _ID.pattern) if fields.has("repeats") else "",
     )
+
+
+def _break_kind(fields: Fields) -> BreakKind | None:
+    if not fields.has("break"):
+        return None
+    kind = fields.choice("break", _BREAK_KINDS)
+    is_in_archive = fields.has("in_archive") and fields.flag("in_archive")
+    return BreakKind.CHANGES_LOST if is_in_archive else kind
 
 
 def _released(name: str) -> str:
