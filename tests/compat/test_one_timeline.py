@@ -7,6 +7,7 @@ import json
 import random
 import re
 import shlex
+import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
@@ -114,7 +115,7 @@ class Story:
         with served(made_site("", sources, Settings(), Reporting()), environment) as console:
             return follow(console, address)
 
-    def recovery_plan(self, etcd: EtcdProcess) -> Said:
+    def recovery_plan(self, etcd: EtcdProcess, *options: str) -> Said:
         """On a machine with the address of `etcd`, and without its data."""
         root = self.hosts.root / "node"
         plane = ControlPlane(root, peers.newest())
@@ -123,7 +124,7 @@ class Story:
         self.hosts.config.write_text(self.hosts.config.read_text().replace(etcd.endpoint, plane.endpoint))
         with pytest.MonkeyPatch.context() as patch:
             patch.setitem(self.hosts.variables, "BACKSTAY_HOST_ROOT", str(root))
-            return self.hosts.type("recover", "--plan", "-v", "--config", self.hosts.config, *self.keys)
+            return self.hosts.type("recover", "--plan", "-v", "--config", self.hosts.config, *self.keys, *options)
 
 
 @pytest.fixture
@@ -200,6 +201,28 @@ def test_the_name_of_a_repository_narrows_the_question_and_a_copy_that_is_away_i
     assert story.json("kube", "restore", "near", "-n", "shop", "--dry-run")["gap"]
 
 
+@pytest.mark.parametrize(("away", "stale"), [("near", "far"), ("far", "near")])
+@pytest.mark.parametrize("was_deleted_before", [False, True])
+def test_a_script_gets_no_stale_state_while_another_copy_is_away(
+    story: Story, away: str, stale: str, *, was_deleted_before: bool
+) -> None:
+    story.set_up()
+    if was_deleted_before:
+        story.cluster.remove("configmaps/shop/menu")
+        story.tick()
+    with story.without(stale):
+        work_and_delete(story, "")
+    restore = ("-n", "shop", "--yes", *story.keys)
+    with story.without(away):
+        for source in ((), ("latest",)):
+            said = story.hosts.type("kube", "restore", *source, *restore)
+            assert said.status == 2 and story.value("menu") is None, said
+            assert f"name {stale} as SOURCE" in " ".join(said.err.split())
+        assert story.json("kube", "restore", "-n", "shop", "--dry-run", *story.keys)["objects"]
+        story.hosts.must("kube", "restore", stale, *restore)
+    assert story.value("menu") == "night"
+
+
 @pytest.mark.parametrize("fault", ["away", "late"])
 def test_the_backup_before_the_latest_is_not_counted_in_a_copy_that_has_missed_it(story: Story, fault: str) -> None:
     hosts = story.hosts
@@ -216,6 +239,28 @@ def test_the_backup_before_the_latest_is_not_counted_in_a_copy_that_has_missed_i
     assert hosts.must("kube", "get", "latest", *value) == "today"
     hosts.must("restore", "--at", "latest~1", "--to", "a.db", *story.keys)
     assert [hosts.must("kube", "get", source, *value) for source in ("a.db", "latest~1")] == ["monday", "monday"]
+
+
+def test_the_advised_recovery_takes_the_changes_that_etcd_has_lost_after_its_last_backup(
+    story: Story, etcd: EtcdProcess, tmp_path: Path
+) -> None:
+    story.set_up()
+    etcd.stop()
+    shutil.copytree(etcd.data_dir, tmp_path / "older")
+    etcd.start()
+    story.write("menu", "today")
+    newest = story.cluster.client.maintenance.status().header.revision
+    story.tick()
+    etcd.stop()
+    shutil.rmtree(etcd.data_dir)
+    shutil.copytree(tmp_path / "older", etcd.data_dir)
+    etcd.start()
+    story.hosts.wait(minutes=2)
+    story.hosts.type("run", "--once")
+
+    (time,) = re.findall(r"recover --at (\S+)", story.hosts.type("status").out)
+    plan = story.recovery_plan(etcd, "--at", time)
+    assert re.search(rf"(revision |@){newest}\b", plan.out + plan.err), plan
 
 
 def test_a_newer_backup_in_a_plain_copy_is_named(story: Story) -> None:

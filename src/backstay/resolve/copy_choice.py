@@ -111,6 +111,15 @@ class CopyChoice:
         stands_in = any(copy.problem and copy.name == self.default for copy in self.copies[1:])
         return bool(self.locked_ahead) or self.has_newer_file or stands_in
 
+    @property
+    def doubts(self) -> list[str]:
+        """Why a copy that was not read may have a newer state than the best one."""
+        found = [_unreadable(copy.name, copy.problem) for copy in self.copies[1:] if copy.problem is not None]
+        found += [f"{copy.name} has a newer state, which needs its key" for copy in self.locked_ahead]
+        if self.has_newer_file:
+            found.append("a folder of plain files has a newer backup")
+        return found
+
     def warnings(self, now: datetime) -> Iterator[str]:
         """A sentence for each copy that may have a better state."""
         for copy in self.copies[1:]:

@@ -61,6 +61,13 @@ def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice])
     return CopyAnswer(best.copy, choice, () if _is_exact(choice) else tuple(unsearched))
 
 
+def is_certain(choice: StateChoice) -> bool:
+    """Whether no other copy can have a better state, because this one has every change from its state up to now."""
+    if choice.likely.gap is not None:
+        return False
+    return choice.accident is None or (choice.is_after_last_backup and choice.reaches_present)
+
+
 def _newer_than(answering: Copy, copies: Sequence[Copy]) -> Iterator[Copy]:
     yield from copies[: copies.index(answering)]
     known = answering.sources.copies

@@ -84,6 +84,7 @@ class RestoreJob:
         self._typed = replace(request.kube, known_keys=KnownKeys(request.kube.sources, request.source))
         self._finder = StateFinder(caller, self._typed, request.source, request.cluster_options(), request.copy_options)
         self.choice = self._choose_state(opened)
+        self._finder.refuse_doubtful(self.choice)
         self.state = self._open(self.choice)
         self._reminder = opened.enter_context(ExitStack())
         self.whole: Planned | None = None

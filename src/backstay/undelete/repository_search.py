@@ -88,8 +88,10 @@ class StateSearch:
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
         """The state before the last accident of the overwritten objects, or else before the last one in `scope`."""
+        self._sought = ()
         try:
-            choice = self._choose(scope, present)
+            newest = self._open(self._newest, scope)
+            choice = self._choose(newest, scope, present)
         except BeyondHorizon as beyond:
             raise self._key_needed(scope, beyond.unfinished) from None
         if not choice.likely.recent_source:
@@ -102,7 +104,8 @@ class StateSearch:
         first = choice.accident.first
         is_in_last = self._ends[first.losses].point.id == points[-1].id
         has_passed_it = first.revision >= self._timeline.facts(points[-1]).revision
-        return replace(choice, is_after_last_backup=is_in_last and has_passed_it)
+        reaches_present = self._recent.continues(newest)
+        return replace(choice, is_after_last_backup=is_in_last and has_passed_it, reaches_present=reaches_present)
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
         """As `choose`, but the search ends at the newest stored state if that has `scope`: a copy undoes no old deletion."""
@@ -191,9 +194,7 @@ class StateSearch:
         )
         return next(iter([*similar, *having]), "")
 
-    def _choose(self, scope: Scope, present: Present) -> StateChoice:
-        self._sought = ()
-        newest = self._open(self._newest, scope)
+    def _choose(self, newest: Losses, scope: Scope, present: Present) -> StateChoice:
         found = accidents(self._losses(newest, scope, present))
         passed: list[Accident] = []
         older: list[Accident] = []

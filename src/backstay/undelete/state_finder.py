@@ -17,6 +17,7 @@ from backstay.kube.history.state_choice import choose_for_restore
 from backstay.kube.history.whole_state import Gap, LostObjects, StateChoice, Version, WholeState
 from backstay.kube.restore.other_losses import naming, summary
 from backstay.kube.safe_access import text
+from backstay.resolve.default_repository import is_latest
 from backstay.resolve.folders import is_folder, older_snapshots
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.point_in_time import is_live, is_same_revision, names_revision
@@ -29,7 +30,7 @@ from backstay.text.escapes import escaped
 from backstay.text.times import moment_text
 from backstay.text.values import span_text
 from backstay.undelete.caller import Caller
-from backstay.undelete.copy_search import Copy, CopyAnswer, copies_of, search_copies
+from backstay.undelete.copy_search import Copy, CopyAnswer, copies_of, is_certain, search_copies
 from backstay.undelete.folder_search import FolderSearch
 from backstay.undelete.last_minutes import LastMinutes
 from backstay.undelete.repository_search import StateSearch, state_search
@@ -56,6 +57,8 @@ class ChosenState:
     """Of the accident after this state; None if no search has found one."""
     period: str = ""
     """What the search has read, as a sentence."""
+    is_certain: bool = False
+    """Whether the search has proved that no other copy has a better state."""
 
 
 class StateFinder:
@@ -122,6 +125,23 @@ class StateFinder:
                 if self._last_minutes.why_unsaved or self._caller.dry_run:
                     self._last_minutes.warn_of_expiry()
             yield self._with_accident_after(self.as_typed(), present, choose)
+
+    def refuse_doubtful(self, chosen: ChosenState) -> None:
+        """Raise `SourceUnclear` if nobody can be asked, and a copy that was not read may have a better state."""
+        copies = self.kube.sources.copies
+        if copies is None or not copies.doubts or chosen.is_certain:
+            return
+        if self._caller.dry_run or self._caller.choose is not None:  # a person reads the warnings before the question
+            return
+        at = self.kube.sources.at
+        if self.kube.revision or (at and not is_latest(at)):
+            return
+        name = copies.best.name
+        raise errors.SourceUnclear(
+            f"the state in {name} may be out of date, so nothing was restored",
+            why="\n".join(copies.doubts),
+            next_step=f"repeat the command when all copies can be read; or, to accept this state, name {name} as SOURCE",
+        )
 
     def save_result(self, present: Present) -> None:
         """Store the repaired cluster, where the newest saved state would else lack the restored objects."""
@@ -220,7 +240,13 @@ class StateFinder:
         reach = choice.accident.reach if choice.accident is not None and state.at == choice.likely.at else None
         since = choice.read_since or state.time or state.backup_time
         period = f"read from {moment_text(since, self._caller.clock.now())} UTC up to now"
-        return replace(self._use(answer.copy, state), whole_accident=state.whole_accident, reach=reach, period=period)
+        return replace(
+            self._use(answer.copy, state),
+            whole_accident=state.whole_accident,
+            reach=reach,
+            period=period,
+            is_certain=is_certain(choice),
+        )
 
     def _use(self, copy: Copy, state: WholeState) -> ChosenState:
         reporting = self._caller.reporter

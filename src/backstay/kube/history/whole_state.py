@@ -84,5 +84,7 @@ class StateChoice:
     """Why the search for other versions has ended early."""
     is_after_last_backup: bool = False
     """Whether the accident began after the newest backup of any kind."""
+    reaches_present: bool = False
+    """If an accident was found: whether no changes are unknown between the end of the source and the running etcd."""
     read_since: datetime | None = None
     """If no accident was found: the time of the oldest backup that was searched."""
