@@ -100,3 +100,25 @@ def test_a_file_a_folder_and_a_repository_give_the_same_sentences_and_errors(
         "result",
         "roll_forward",
     }
+
+
+@pytest.mark.parametrize("target", ["new.db", "new/"])
+@pytest.mark.parametrize("fault", ["changed", "cut short", "without a hash", "in a data directory"])
+def test_the_advice_about_a_damaged_file_names_no_option_that_restore_lacks(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], fault: str, target: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    home = {"HOME": str(tmp_path), "TMPDIR": str(tmp_path), "BACKSTAY_STATE_DIR": str(tmp_path / "state")}
+    database = shop().file(tmp_path / "sound.db").read_bytes()
+    file = Path("etcd/member/snap/db" if fault == "in a data directory" else "backup.db")
+    Path("etcd/member/snap").mkdir(parents=True)
+    Path("etcd/member/wal").mkdir()
+    file.write_bytes({"changed": database + bytes(32), "cut short": database[:8192]}.get(fault, database))
+
+    assert run(["restore", str(file), "--to", target], home) == 4
+    error = " ".join(capsys.readouterr().err.split())
+    commands = re.findall(r"`backstay (snapshot restore \S+ --skip-hash-check[^`]*)`", error)
+    assert error.count("--skip-hash-check") == len(commands) == (fault != "cut short"), error
+    for command in commands:
+        assert run(command.split(), home) == 0
+        assert Path("NEW/member/snap/db").exists()

@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.backups.restore.pin import kept_from_deletion
 from backstay.backups.restore.restore import PointPlan, RestoredPoint, refuse_existing_file, restore
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import OWN, fragment, suggest
+from backstay.errors.suggest import OWN, advice, fragment, suggest
 from backstay.formats.times import lacks_offset, read_time
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
@@ -117,15 +117,24 @@ def copy_snapshot(source: Path, target: Path, unpacking: Unpacking, progress: Pr
 
 @contextlib.contextmanager
 def without_skip_hash_check(source: Path) -> Iterator[None]:
-    """The usual advice for a file without a SHA-256 names an option that `restore` does not have."""
+    """The errors about a SHA-256 are those of etcdutl, and name an option that `restore` does not have."""
+    unchecked = suggest(OWN, "backstay snapshot restore {} --skip-hash-check --data-dir NEW", source)
     try:
         yield
+    except errors.TrailerMismatch as problem:
+        problem.next_step = advice("use another copy of this snapshot; `{}` would restore the damage too", unchecked)
+        raise
     except errors.TrailerMissing as problem:
-        if not problem.why:
-            way = suggest(OWN, "backstay snapshot restore {} --skip-hash-check --data-dir NEW", source)
-            problem.next_step = (
-                "name another snapshot; or, if this one is a complete copy of `member/snap/db` of a stopped member, "
-                f"run `{way}`"
+        from backstay.snapshot.restore.source_check import data_directory_of
+
+        problem.what = "the file does not end with the SHA-256 of a snapshot"
+        if (directory := data_directory_of(source)) is not None:
+            whole = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", directory)
+            problem.next_step = advice("restore the whole directory: `{}`; without its log: `{}`", whole, unchecked)
+        elif not problem.why:
+            problem.next_step = advice(
+                "name another snapshot; or, if this one is a complete copy of `member/snap/db` of a stopped member, run `{}`",
+                unchecked,
             )
         raise
 
