@@ -51,7 +51,7 @@ from backstay.remote.recovery.request import Request
 from backstay.remote.recovery.tunnels import link_hosts
 from backstay.remote.tunnel import needs_tunnel
 from backstay.repository.record.entries import ROLLED_BACK, Entry
-from backstay.resolve.recovery.ending import Outcome, Report, carry_out, outcome_of, pki_reminders, snapshot_reminder
+from backstay.resolve.recovery.executor import Outcome, Report, carry_out, outcome_of, pki_reminders, snapshot_reminder
 from backstay.runtime.clock import SystemClock
 from backstay.verdict.description import describe
 from backstay.verdict.guard import stop_order

@@ -20,7 +20,7 @@ from backstay.recover.host.control_plane import require_restartable, wait_for_ap
 from backstay.recover.host.facts import find_api_server
 from backstay.recover.host.saved_pki import SavedPki, awaited_pki
 from backstay.recover.lock import exclusive
-from backstay.resolve.recovery.ending import HostEnding
+from backstay.resolve.recovery.executor import HostEnding
 from backstay.resolve.recovery.host import RecoveryHost
 from backstay.verdict.membership import name_of
 

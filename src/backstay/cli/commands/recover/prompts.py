@@ -45,7 +45,7 @@ from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
 from backstay.resolve.recovery.choice import SourceRequest
-from backstay.resolve.recovery.ending import HostEnding, carry_out
+from backstay.resolve.recovery.executor import HostEnding, carry_out
 from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.recovery.jobs import BackupUnreadable, RollbackJob, bootstrap_job, plan_stop
 from backstay.resolve.recovery.later_pki import PkiPlan, PkiReport, plan_on_this_host, restore_on_this_host

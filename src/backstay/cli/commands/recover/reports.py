@@ -32,7 +32,7 @@ from backstay.recover.first_member import VALID_SECONDS
 from backstay.recover.host.plan import ID_FORMAT, PkiAction
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.rows import SourceRow
-from backstay.resolve.recovery.ending import pki_reminders
+from backstay.resolve.recovery.executor import pki_reminders
 from backstay.resolve.recovery.later_pki import PkiPlan, PkiReport
 from backstay.text.notices import Routine, WithNotices, warnings_of
 from backstay.text.plural import counted

@@ -1,4 +1,4 @@
-"""The end of every confirmed recovery, with and without --hosts: carry it out, record it, back up, and look at the result."""
+"""Executes every confirmed recovery, with and without --hosts: carries it out, records it, backs up, and looks at the result."""
 
 from __future__ import annotations
 
