@@ -51,6 +51,11 @@ def test_a_length_of_time_keeps_all_backups_of_that_time(cli: RepositoryCli) -> 
     assert cli.run("retention", "plan", cli.place, "--keep", "30d") == 0
 
 
+def test_a_length_of_time_is_named_as_the_policy(cli: RepositoryCli) -> None:
+    cli.run("retention", "plan", cli.place, "--keep", "30d")
+    assert "policy all for 30d, and the last 3, from --keep" in cli.out
+
+
 def test_a_hold_is_a_reason(cli: RepositoryCli) -> None:
     going = cli.json("list", cli.place)[1]["id"]
     cli.json("hold", "add", cli.place, "--at", going, "--reason", "upgrade")

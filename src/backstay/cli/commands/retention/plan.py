@@ -20,6 +20,8 @@ from backstay.errors.suggest import fragment, options
 from backstay.policy.retention.decide import short_reasons
 from backstay.policy.retention.expiry import kept_until
 from backstay.policy.retention.guards import Guard
+from backstay.policy.retention.periods import Period
+from backstay.policy.retention.policy import Policy
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.text.plural import counted
@@ -105,6 +107,12 @@ def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
     }
 
 
+def _without_rules(policy: Policy) -> str:
+    """A policy that is only a period, as with `--keep 30d`, or only a number."""
+    last = f"the last {policy.minimum_points}"
+    return f"all for {Period.of(policy.all_within)}, and {last}" if policy.all_within else last
+
+
 def as_text(plan: Plan, policy_source: str, *, verbose: bool) -> str:
     """A plan for people. A terminal gets the reasons in short, and with `verbose` also in full."""
     decision = plan.decision
@@ -114,7 +122,7 @@ def as_text(plan: Plan, policy_source: str, *, verbose: bool) -> str:
     lines = [_table(plan, fading), ""]
     if is_screen() and verbose:
         lines += [*(f"{point.id}: {'; '.join(decision.reasons[point.id])}" for point in decision.keep), ""]
-    rules = ", ".join(map(str, plan.policy.every_rule)) or f"the last {plan.policy.minimum_points}"
+    rules = ", ".join(map(str, plan.policy.every_rule)) or _without_rules(plan.policy)
     if is_screen():
         stay = counted(len(decision.keep), "backup stays", "backups stay")
         frees = f", which frees {size_text(plan.freed_bytes)}" if plan.frees else ""
