@@ -404,6 +404,7 @@ LOG_SEGMENT_MISSING = findings.declare(
 LOG_SEGMENT_NAME = findings.declare(
     "log-segment-name",
     Severity.WARNING,
-    "The name of a .wal file is not one that etcd uses; etcd and backstay ignore the file.",
+    "The name of a .wal file is not one that etcd uses; etcd and backstay ignore the file. In a data "
+    "directory, backstay reports it as `directory-unknown-name`.",
     "give the file its original name, or move it out of the directory",
 )
