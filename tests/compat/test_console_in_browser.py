@@ -116,6 +116,20 @@ def test_a_long_name_leaves_room_for_the_last_column_on_a_laptop(
     )
 
 
+def test_the_proof_of_a_backup_takes_one_line_on_a_small_laptop(console: ConsoleClient, page: Page) -> None:
+    page.look(1200, 800)
+    page.go(console.base + "/prod")
+    lines = page.evaluate(
+        """[...document.querySelectorAll('[aria-labelledby=list] tbody td:nth-child(6)')].map(cell => {
+            const text = document.createRange(); text.selectNodeContents(cell);
+            return text.getBoundingClientRect().height / parseFloat(getComputedStyle(cell).lineHeight); })"""
+    )
+    assert lines and max(lines) < 1.5
+    assert page.evaluate(
+        "[...document.querySelectorAll('.scroll')].every(each => each.scrollWidth <= each.clientWidth)"
+    )
+
+
 def test_the_change_of_a_deployment_is_found_by_its_name(page: Page) -> None:
     page.click("Look inside")
     page.evaluate("document.getElementById('q').focus()")
