@@ -18,6 +18,7 @@ import pytest
 
 from backstay.lab.demo import STORY, TO_TRY, command_of
 from tests.support.console.console_pages import text_of
+from tests.support.harness import peers
 
 DEMO = [sys.executable, "-m", "backstay", "demo"]
 
@@ -64,7 +65,7 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
                     break
             assert "Namespace production was deleted" in page
             assert "It happened between" not in page, "etcd's history has the exact time"
-            assert ("backstay drill" in seen) == bool(shutil.which("etcd", path=os.defpath))
+            assert ("INCOMPLETE" in seen) == (shutil.which("etcd", path=os.defpath) is None)
             overview = text_of(browser.open(link.partition("/changes")[0]).read().decode())
             assert "extra backup" not in overview and overview.count("The newest backup") <= 1
             assert "--page" not in page, "the commands on the page have no such option"
@@ -97,4 +98,11 @@ def test_without_a_terminal_it_ends_by_itself(tmp_path: Path, environment: dict[
         assert [step["command"] for step in json.loads(done.stdout)] == [
             line for chapter in STORY for line in chapter.lines
         ]
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_with_an_etcd_on_the_path_the_drill_starts_it(tmp_path: Path, environment: dict[str, str]) -> None:
+    environment["PATH"] = str(peers.newest().etcd.parent)
+    done = subprocess.run([*DEMO, "-q"], env=environment, capture_output=True, text=True, check=True)
+    assert done.stdout.partition("$ backstay drill\n")[2].startswith("Drill passed: a real etcd"), done.stdout
     assert list(tmp_path.iterdir()) == []

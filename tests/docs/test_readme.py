@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import json
 import os
 import re
 import textwrap
@@ -20,12 +19,10 @@ from backstay.cli.app import run
 from backstay.cli.commands.console import command as console_command
 from backstay.cli.overview import STEPS
 from backstay.console.site import Site
-from backstay.repository.points import selection
 from backstay.runtime.clock import SystemClock
 from tests.docs.guide_runner import Call
 from tests.docs.guide_scenes import scene
 from tests.docs.readme_scenes import control_plane
-from tests.support.backups.sample_repository import SetClock
 from tests.support.commands.terminal import pseudo_terminals_here
 from tests.support.console.console_pages import follow
 from tests.support.console.console_server import served
@@ -63,23 +60,15 @@ def test_the_steps_are_those_of_the_help_and_the_demo_is_on_the_first_screen() -
     assert ".png)" in first_screen and "backstay demo" in first_screen
 
 
-def test_the_steps_work_as_typed(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    root, tomorrow = tmp_path / "host", SetClock()
+def test_the_steps_work_as_typed_on_the_first_day(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    root = tmp_path / "host"
     with scene("first-hour", root):
         environment = as_root(root)
         for line in COMMANDS:
             if line.removeprefix("sudo backstay ").startswith(ELSEWHERE):
                 continue
-            if "--at yesterday" in line:
-                capsys.readouterr()
-                run(["list", "near", "-o", "json"], environment)
-                (backup,) = json.loads(capsys.readouterr().out)
-                tomorrow.time = datetime.fromisoformat(backup["time"]) + timedelta(days=1)
-                monkeypatch.setattr(selection, "SystemClock", lambda: tomorrow)
             assert run(arguments(line, root), environment) == 0, f"{line}\n{capsys.readouterr()}"
-    assert sorted(file.name for file in (root / "srv").glob("[!.]*")) == ["backup.db", "yesterday.db"], "no key is here"
+    assert sorted(file.name for file in (root / "srv").glob("[!.]*")) == ["backup.db", "saved.db"], "no key is here"
     assert "This is a test" in (root / "alerts").read_text()
 
 
@@ -108,7 +97,7 @@ class Host:
         return status
 
 
-def test_on_day_30_only_the_step_that_reads_an_older_backup_asks_for_the_key(
+def test_on_day_30_only_an_older_backup_asks_for_the_key(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It takes some seconds, because only real nights show what retention and the daily keys leave behind."""
@@ -156,9 +145,14 @@ def test_on_day_30_only_the_step_that_reads_an_older_backup_asks_for_the_key(
             assert step("kube restore", answer="y\n") == 0, host.said
         assert shop and all(client.kv.range(key).items for key in shop)
 
-        assert step("restore") == errors.KEY_UNAVAILABLE.exit_status and "operator.key" in host.said
+        assert step("restore") == 0, host.said
+        (root / "srv/saved.db").unlink()
+        assert (
+            host.type("restore", "--at", "yesterday") == errors.KEY_UNAVAILABLE.exit_status
+            and "operator.key" in host.said
+        )
         assert re.search(r"Error: the backup of \d+ \w+ .* needs a secret key", host.said)
-        assert host.type("restore", "--identity", str(safe / "operator.key")) == 0, host.said
+        assert host.type("restore", "--at", "yesterday", "--identity", str(safe / "operator.key")) == 0, host.said
 
         etcd.stop()
         step("doctor")

@@ -293,6 +293,7 @@ def demo(directory: Path) -> Iterator[tuple[str, str]]:
     status, said = on_a_terminal("demo", "--no-console", "--quiet", environment=environment)
     assert status == 0, said
     said = re.sub(r"(?<=kept until )[^.]+|(?<=saved up to ).+(?= ago)|(?<=objects\), ).+ UTC", "#", said)
+    said = re.sub(r"(?s)(?<=INCOMPLETE: the backup ).+?no\s+etcd\s+was\s+started", "# but no etcd was started", said)
     yield "demo", "$ backstay demo --no-console\n" + _SECONDS.sub("#", _CLOCK.sub("#", _stable(said)))
     (directory / "backup.db").write_bytes(read_snapshot("before"))
     words = ("console", "backup.db", "--no-browser", "--port", "0", "--quiet")

@@ -44,11 +44,13 @@ class Chapter(NamedTuple):
 
 
 BACK_UP = "backstay run --now"
+DRILL = "backstay drill"
 STORY = (
     Chapter(
         "Set up encrypted backups to two repositories",
         ("backstay config init --cluster shop --to backups --to nas", BACK_UP, "backstay status"),
     ),
+    Chapter("Prove that the backup restores", (DRILL,)),
     Chapter(
         "A Secret is added, and then somebody deletes its namespace",
         (
@@ -80,8 +82,10 @@ TO_TRY = (
 class SampleCluster:
     """A running sample cluster. Commands run in `directory`, with the variables in `environment`."""
 
-    def __init__(self, scene: Scene) -> None:
+    def __init__(self, scene: Scene, etcd: str | None) -> None:
         self._scene = scene
+        self.etcd = etcd
+        """The real etcd of the drill; None if the user has none."""
         self._archived = 0
         self.directory = scene.host
         self.environment = {
@@ -114,8 +118,14 @@ class SampleCluster:
     def run(self, line: str) -> str:
         """Run a line of the story without the user's variables, and return its result. Raises `LAB_FAILED`."""
         home = str(self.directory)
+        words = command_of(line)
+        expected = ExitStatus.OK
+        if line == DRILL and self.etcd is None:
+            expected = ExitStatus.WARNINGS
+        elif line == DRILL:
+            words.append(f"--etcd={self.etcd}")
         done = subprocess.run(
-            command_of(line),
+            words,
             cwd=self.directory,
             env={**self.environment, "PATH": os.defpath, "HOME": home, "TMPDIR": home},
             stdin=subprocess.DEVNULL,
@@ -123,7 +133,7 @@ class SampleCluster:
             text=True,
             check=False,
         )
-        if done.returncode != ExitStatus.OK:
+        if done.returncode not in (ExitStatus.OK, expected):
             raise errors.LAB_FAILED.error(
                 f"the demo has failed: `{line}` ended with status {done.returncode}",
                 why=done.stdout + done.stderr,
@@ -139,8 +149,8 @@ def command_of(line: str) -> list[str]:
 
 
 @contextmanager
-def sample_cluster() -> Iterator[SampleCluster]:
-    """Start the cluster. Its processes and files are gone after the block. Raises `LAB_FAILED`."""
+def sample_cluster(etcd: str | None = None) -> Iterator[SampleCluster]:
+    """Start the cluster, whose processes and files are gone after the block. Its drill uses `etcd`. Raises `LAB_FAILED`."""
     with tempfile.TemporaryDirectory(prefix="backstay-demo-") as directory:
         lab_dir = LabDirectory(Path(directory).resolve())
         lab_dir.make()
@@ -153,7 +163,7 @@ def sample_cluster() -> Iterator[SampleCluster]:
             scene = Scene(lab_dir, settings)
             control_plane.set_up(scene, "before")
             _add_teams(scene)
-            yield SampleCluster(scene)
+            yield SampleCluster(scene, etcd)
         finally:
             stop_supervisor(lab_dir)
 

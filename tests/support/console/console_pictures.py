@@ -1,4 +1,4 @@
-"""Takes the pictures of the console in the README and the guide, from the golden store of a real cluster.
+"""Takes the pictures of the console in the README, from the demo, and in the guide, from the store of a real cluster.
 
 python -m tests.support.console.console_pictures          writes docs/console*.png
 """
@@ -6,10 +6,14 @@ python -m tests.support.console.console_pictures          writes docs/console*.p
 from __future__ import annotations
 
 import contextlib
+import re
+import subprocess
+import sys
 import tempfile
 from datetime import UTC, datetime
 from pathlib import Path
 
+from backstay.lab.demo import STORY, command_of, sample_cluster
 from tests.support.backups.past_cluster import past_cluster
 from tests.support.backups.sample_repository import SetClock
 from tests.support.console.browser import Browser
@@ -18,15 +22,43 @@ from tests.support.console.console_server import served, site_of
 DOCS = Path(__file__).resolve().parents[3] / "docs"
 PICTURES = {
     "console.png": "/shop",
-    "console-deleted.png": "/shop/changes",
     "console-object.png": "/shop/object/deployments.apps/production/catalog",
 }
 """File, and the page that it shows."""
 NOW = datetime(2026, 11, 23, 18, tzinfo=UTC)
 """The store has the time of its deletion, which must lie between the right two backups."""
+WITHOUT_TEMPORARY_PATHS = r"""document.querySelectorAll(".command code").forEach(
+    code => { code.textContent = code.textContent.replace(/\s--(kube)?config\s\S+/g, "") })"""
+"""Only the demo needs these options."""
 
 
-def main() -> None:
+def picture_of_demo() -> None:
+    """Play the demo, print its lines for the README, and save the page that it opens."""
+    with sample_cluster() as cluster:
+        for chapter in STORY:
+            for line in cluster.play(chapter):
+                sys.stdout.write(f"$ {line}\n{cluster.run(line)}\n")
+        words = [*command_of("backstay console --no-browser --port 0"), "--page", cluster.page_of_deletion()]
+        with subprocess.Popen(
+            words,
+            cwd=cluster.directory,
+            env=cluster.environment,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        ) as console:
+            assert console.stdout is not None
+            try:
+                link = next(found[0] for line in console.stdout if (found := re.search(r"http://127\S+", line)))
+                with Browser() as browser:
+                    page = browser.open(link, width=1200, height=720)
+                    page.evaluate(WITHOUT_TEMPORARY_PATHS)
+                    page.picture(DOCS / "console-deleted.png")
+            finally:
+                console.terminate()
+
+
+def pictures_of_store() -> None:
     """Make the repository, open each page, and save its picture."""
     with tempfile.TemporaryDirectory() as place, contextlib.chdir(place):
         (near := Path(place) / "near").mkdir()
@@ -41,4 +73,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    picture_of_demo()
+    pictures_of_store()
