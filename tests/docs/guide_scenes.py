@@ -19,6 +19,7 @@ from backstay.cluster.certificates import PkiOptions, make_plan, write_certifica
 from backstay.doctor.probes.machine import PROGRAMS
 from backstay.durable import LocalDisk
 from backstay.host import DiskSpace, LocalHost
+from backstay.runtime.machine import SANDBOX_VARIABLE
 from backstay.store.durable import open_store
 from backstay.testing import Etcd
 from tests.docs.course_scenes import course, course_living, course_served
@@ -26,7 +27,7 @@ from tests.docs.guide_runner import SERVED
 from tests.docs.key_scenes import key_holders
 from tests.docs.member_scenes import one_member_differs, three_hosts_lost, two_hosts_gone
 from tests.docs.process_scenes import killed_for_memory, suspended_etcd, waiting_manager
-from tests.docs.readme_scenes import first_hour
+from tests.docs.readme_scenes import deleted_namespace, first_hour, first_night, set_up
 from tests.docs.retention_scenes import two_a_day, two_a_day_marked
 from tests.docs.shop_scenes import shop_backups, shop_folder
 from tests.support.etcd.small_member import SmallMember
@@ -34,7 +35,7 @@ from tests.support.harness import peers
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.incidents.emptied_disk import emptied_control_plane
 from tests.support.incidents.full_disk import damage_pages, fill_disk, free_space, small_disk
-from tests.support.incidents.recoveries import fill, outgrow_the_first_segment, save
+from tests.support.incidents.recoveries import fill, outgrow_the_first_segment
 from tests.support.samples import golden
 from tests.support.server.durable_stores import put
 
@@ -145,10 +146,11 @@ def taken_port(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def friday_evening(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
-    """A real control plane whose disk filled up and whose database is damaged; what filled the disk is removed already."""
+    """A real control plane with the README's set-up. Its disk filled up, which damaged the database; there is room again."""
     peer = peers.peer(peers.VERSIONS[-1])
     patch.setenv("PATH", str(peer.etcd.parent))
-    (root / "backup").mkdir(parents=True)
+    patch.setenv(SANDBOX_VARIABLE, str(root))
+    (root / "mnt").mkdir(parents=True)
     with small_disk(root / "var/lib") as is_mounted, ControlPlane(root, peer, starts=is_mounted) as plane:
         if not is_mounted:
             plane.write_manifest("etcd", plane.etcd_command("--quota-backend-bytes=8388608"))
@@ -156,12 +158,8 @@ def friday_evening(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
         plane.wait_ready()
         outgrow_the_first_segment(plane)
         fill(plane, 300)
-        backup = save(plane, root / BACKUP)
+        set_up(root)
         fill_disk(plane)
-        saved = datetime(2026, 11, 20, 18, tzinfo=UTC).timestamp()
-        os.utime(backup, (saved, saved))
-        for segment in (plane.data / "member/wal").glob("*.wal"):
-            os.utime(segment, (saved + 1812, saved + 1812))
         damage_pages(plane)
         free_space(plane)
         plane.kubelet.go_on()
@@ -276,6 +274,8 @@ SCENES: Mapping[str, Scene] = {
     "course-living": course_living,
     "nothing": nothing,
     "first-hour": first_hour,
+    "first-night": first_night,
+    "deleted-namespace": deleted_namespace,
     "dead-etcd": dead_etcd,
     "damaged": damaged,
     "destroyed-database": destroyed_database,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -9,13 +10,17 @@ from pathlib import Path
 
 import pytest
 
+from backstay.cli.app import run
+from backstay.errors import ExitStatus
 from backstay.host import systemd
 from backstay.lab.cluster.certificates import make_certificates
+from backstay.lab.cluster.control_plane import config_map
 from backstay.runtime.machine import SANDBOX_VARIABLE
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 from tests.support.harness import peers
 from tests.support.hosts.unit_runner import UnitRunner
+from tests.support.kubernetes.small_api_server import small_api_server
 
 _MANIFEST = """\
 apiVersion: v1
@@ -33,6 +38,40 @@ def first_hour(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     """`backstay` finds the etcd by itself, as on a control plane; commands are typed in /srv."""
     with control_plane(root, patch):
         yield
+
+
+def deleted_namespace(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
+    """The set-up of the README. The timer has run since the namespace shop was deleted."""
+    with control_plane(root, patch) as etcd, etcd.client() as client:
+        for number in range(20):  # shop is a small part of the cluster
+            client.kv.put(*config_map("default", f"settings-{number}", {}))
+        set_up(root)
+        for item in client.kv.range(b"/", range_end=b"0").items:
+            if b"/shop" in item.key:
+                client.kv.delete_range(item.key)
+        _type(root, "run", "--once")
+        with small_api_server(etcd.endpoint, root / "etc/kubernetes/admin.conf"):
+            yield
+
+
+def first_night(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
+    """The set-up of the README, with one backup."""
+    with control_plane(root, patch):
+        set_up(root)
+        yield
+
+
+def set_up(root: Path) -> None:
+    """Step 2 of the README, without alerts and systemd."""
+    places = ("--to", f"{root}/mnt/backups", "--to", f"{root}/mnt/nas")
+    tier = ("--schedule", "02:00", "--keep-daily", "7", "--keep-weekly", "4")
+    _type(root, "config", "init", *places, *tier, f"{root}/etc/backstay/backstay.toml")
+    _type(root, "run", "--now")
+
+
+def _type(root: Path, *words: str) -> None:
+    status = run(list(words), {"BACKSTAY_HOST_ROOT": str(root), "PATH": os.environ["PATH"]})
+    assert status in (ExitStatus.OK, ExitStatus.WARNINGS)
 
 
 @contextmanager

@@ -30,7 +30,9 @@ STORIES = tuple(sorted(GUIDE.glob("*.md")))
 CAUSES = sorted(FAILURES.glob("*.md"))
 PAGES = (*STORIES, *CAUSES)
 README = DOCS.parent / "README.md"
-REFERENCE = tuple(DOCS / "reference" / f"{name}.md" for name in ("best-practices", "restores", "runs", "storages"))
+REFERENCE = tuple(
+    DOCS / "reference" / f"{name}.md" for name in ("best-practices", "recovery", "restores", "runs", "storages")
+)
 SESSIONS = [session for page in (*PAGES, COURSE) for session in sessions(page)]
 PARTS = ("## Symptom", "## Proof", "## Fix", "## Prevention")
 

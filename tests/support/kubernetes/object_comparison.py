@@ -22,7 +22,7 @@ def family(name: Name, each: Json) -> Name | None:
 
 
 def compare(before: State, after: State) -> dict[Name, object]:
-    """The differences that docs/guide/undelete.md does not list."""
+    """The differences that docs/reference/kubernetes-sources.md does not list."""
     uids = {each["metadata"]["uid"] for each in after.values()}
     wrong: dict[Name, object] = {}
     families = [Counter(family(name, each) for name, each in state.items()) for state in (before, after)]
