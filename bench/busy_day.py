@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import os
-import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 from pathlib import Path
 
@@ -19,6 +18,7 @@ from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentReporter
 from bench.busy import FULL_WRITES, INTERVAL_SECONDS, BusyCluster, Write
+from bench.busy_objects import as_object
 
 RUN_SECONDS = 120
 RUNS_A_DAY = 24 * 3600 // RUN_SECONDS
@@ -34,14 +34,19 @@ class BusyDay:
         self._per_run = round(FULL_WRITES * scale * RUN_SECONDS / INTERVAL_SECONDS)
         self._writes = self._all_writes()
         self._versions: dict[bytes, tuple[int, int]] = {}
-        self.preload = list(self._cluster.preload())
+        self.preload = _as_objects(self._cluster.preload())
 
     def next_run(self) -> list[Write]:
         """The writes between two runs."""
-        return list(islice(self._writes, self._per_run))
+        return _as_objects(islice(self._writes, self._per_run))
 
-    def store_batches(self, environment: Mapping[str, str], count: int) -> int:
-        """Add batches to the archive in `near`, without etcd, which would need hours. Returns the number of their live keys."""
+    def store_batches(
+        self, environment: Mapping[str, str], count: int, pass_time: Callable[[int], None] | None = None
+    ) -> int:
+        """Add batches to the archive in `near`, without etcd, which would need hours. Returns the number of their live keys.
+
+        `pass_time` moves the `SystemClock` on by so many seconds.
+        """
         configuration = load(Path(environment["BACKSTAY_CONFIG"]))
         access = Access.from_arguments((), environment).of(configuration)
         (cluster,) = configuration.clusters
@@ -62,8 +67,10 @@ class BusyDay:
                 tail = cutter.last()
                 assert tail is not None
                 for _ in range(count):
+                    if pass_time is not None:
+                        pass_time(RUN_SECONDS)
                     records = list(self._records(tail.end.revision))
-                    tail.add(records, [(int(time.time()), records[-1].main)], lambda _: {})
+                    tail.add(records, [(_second(), records[-1].main)], lambda _: {})
                     cutter.cut(tail)
                     sender.finish()
                     cutter.prune(tail)
@@ -85,3 +92,12 @@ class BusyDay:
                 self._versions[key] = (created, version + 1)
                 item = KeyValue(key, created, revision, version + 1, value)
             yield StoredRecord(key, revision, 0, value is None, encode_key_value(item))
+
+
+def _as_objects(writes: Iterable[Write]) -> list[Write]:
+    second = _second()
+    return [(key, None if value is None else as_object(key, value, second)) for key, value in writes]
+
+
+def _second() -> int:
+    return int(SystemClock().now().timestamp())

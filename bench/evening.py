@@ -1,7 +1,7 @@
 """`kube lost` and the plan of `kube restore` after a day of changes: `python -m bench.evening [--nodes 100] [--days-ago 6]`.
 
 A namespace is deleted at the end of a busy day. The day's batches are written without etcd, which would need hours. Then etcd
-is restored from them, so that it continues the archive.
+is restored from them, so that it continues the archive. backstay's clock is moved on by two minutes for each batch.
 """
 
 from __future__ import annotations
@@ -11,14 +11,19 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from contextlib import redirect_stdout
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from unittest import mock
 
+from backstay.cli.app import run
 from backstay.config.parser import load
 from backstay.etcd import Client, ConnectionOptions
+from backstay.history import fingerprint
 from backstay.resolve.deletions import note_deletions
 from backstay.resolve.recent_changes import save_recent_changes
 from backstay.resolve.repositories import Access
+from backstay.runtime.clock import SystemClock
 from bench import surroundings
 from bench.busy_day import RUNS_A_DAY, BusyDay
 from bench.idle_run import Host
@@ -27,6 +32,31 @@ from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.kubernetes.namespace_lives import Namespaces
 from tests.support.kubernetes.small_api_server import small_api_server
+
+_LATER_PROGRAM = """
+from datetime import UTC, datetime, timedelta
+from backstay.__main__ import main
+from backstay.runtime.clock import SystemClock
+SystemClock.now = lambda _: datetime.now(UTC) + timedelta(seconds={seconds})
+main()
+"""
+
+
+class LaterClock:
+    """A clock that can be moved on, also for the commands of `host`."""
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._seconds = 0
+
+    def now(self) -> datetime:
+        """The time that backstay sees."""
+        return datetime.now(UTC) + timedelta(seconds=self._seconds)
+
+    def advance(self, seconds: int) -> None:
+        """Let time pass."""
+        self._seconds += seconds
+        self._host.program = (sys.executable, "-P", "-c", _LATER_PROGRAM.format(seconds=self._seconds))
 
 
 def main(arguments: Sequence[str]) -> None:
@@ -44,31 +74,35 @@ def main(arguments: Sequence[str]) -> None:
             EtcdProcess(peers.newest(), directory / "etcd") as etcd,
             Client(ConnectionOptions.of([etcd.endpoint])) as client,
         ):
-            cluster = Namespaces(client, lambda: datetime.now(UTC))
+            cluster = Namespaces(client, lambda: SystemClock().now())
             for key, value in day.preload:
                 client.kv.put(key, value or b"")
-            for name in ("default", "kube-system", "shop"):
+            for name in ("default", "kube-system", "blog", "shop"):
                 cluster.create(name, 12, days_ago=30)
             host = Host(directory / "host", etcd.endpoint)
+            clock = LaterClock(host)
             print("| deleted | command | CPU s | private MiB |\n|---|---|---:|---:|")
-            cluster.delete("default")
-            _save(host, client)
-            _measure("in the morning", "default", host, etcd, chosen.runs)
-            _add_day(day, host, etcd, client)
-            cluster.delete("shop")
-            _save(host, client)
-            _measure("in the evening", "shop", host, etcd, chosen.runs)
-            for _ in range(chosen.days_ago):
-                host.measure("backup")
-                _add_day(day, host, etcd, client)
-            if chosen.days_ago:
-                _measure(f"{chosen.days_ago} days ago", "shop", host, etcd, chosen.runs)
+            with mock.patch.object(SystemClock, "now", clock.now):
+                cluster.delete("blog")
+                _save(host, client)
+                _measure("in the morning", "blog", host, etcd, chosen.runs)
+                cluster.create("blog", 12)
+                _save(host, client)
+                _add_day(day, host, clock, etcd, client)
+                cluster.delete("shop")
+                _save(host, client)
+                _measure("in the evening", "shop", host, etcd, chosen.runs)
+                for _ in range(chosen.days_ago):
+                    _back_up(host)
+                    _add_day(day, host, clock, etcd, client)
+                if chosen.days_ago:
+                    _measure(f"{chosen.days_ago} days ago", "shop", host, etcd, chosen.runs)
     print(f"\n{chosen.nodes} nodes; medians of {chosen.runs} runs; {surroundings.load()}.")
 
 
-def _add_day(day: BusyDay, host: Host, etcd: EtcdProcess, client: Client) -> None:
+def _add_day(day: BusyDay, host: Host, clock: LaterClock, etcd: EtcdProcess, client: Client) -> None:
     etcd.stop()
-    day.store_batches(host.environment, RUNS_A_DAY)
+    day.store_batches(host.environment, RUNS_A_DAY, clock.advance)
     file = etcd.data_dir.with_name("evening.db")
     host.measure("restore", "near", "--to", str(file))
     shutil.rmtree(etcd.data_dir)
@@ -80,6 +114,14 @@ def _add_day(day: BusyDay, host: Host, etcd: EtcdProcess, client: Client) -> Non
     file.unlink()
     etcd.start()
     _save(host, client)
+
+
+def _back_up(host: Host) -> None:
+    """The nightly backup, which takes the batches over. The raft index would show that etcd was restored, so it is hidden."""
+    with mock.patch.object(fingerprint, "raft_index_of", return_value=0), redirect_stdout(sys.stderr):
+        run(["backup"], host.environment)
+    lineages = list(Path(host.environment["BACKSTAY_HOST_ROOT"], "near", "manifests").iterdir())
+    assert len(lineages) == 1, "the backup does not continue the last one"
 
 
 def _save(host: Host, client: Client) -> None:

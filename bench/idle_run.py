@@ -28,6 +28,7 @@ class Host:
 
     def __init__(self, directory: Path, endpoint: str, *, commit: str = "", setting: str = "") -> None:
         directory.mkdir()
+        self.program: tuple[str, ...] = PROGRAM
         config = directory / "backstay.toml"
         self.environment = {
             "BACKSTAY_STATE_DIR": str(directory / "state"),
@@ -52,7 +53,7 @@ class Host:
 
     def measure(self, *words: str) -> measure.Measurement:
         """Run a command on this host."""
-        return measure.run([*PROGRAM, *words], self.environment)
+        return measure.run([*self.program, *words], self.environment)
 
 
 def main(arguments: list[str]) -> None:
