@@ -119,6 +119,60 @@ def test_damage_that_shows_after_the_confirmation_leads_to_a_new_plan(host: Prot
     assert served(host.plane) == before
 
 
+def keep_changes(host: ProtectedHost) -> None:
+    """Let the timer make a backup, whose changes its later runs save."""
+    with host.config.open("a", encoding="utf-8") as config:
+        config.write('keep_changes = "7d"\nwatch = false\n')
+    host.run("run", "--now")
+
+
+@pytest.mark.integration
+def test_the_end_of_the_archive_is_planned_without_the_records_of_its_backup(
+    host: ProtectedHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    keep_changes(host)
+    assert host.run("drill", "near") == 0, host.err
+    fill(host.plane, 25)
+    with host.plane.client() as client:
+        client.kv.delete_range(b"/registry/pods/default/00001")
+    host.run("run", "--once")
+    before = served(host.plane)
+    empty_the_disk(host.plane)
+    unread = host.plan()
+    assert "reading runs" not in host.err
+    with monkeypatch.context() as patch:
+        patch.setattr(unread_backup, "READ_AT_ONCE_BYTES", 1 << 30)
+        read = host.plan()
+    assert (unread["is_built"], read["is_built"]) == (True, False)
+    assert unread["sources"][0]["kind"] == "archive"
+    assert unread["sources"][0] == read["sources"][0]
+    for field in ("revision_before", "revision_after", "lasting_keys", "counted_keys", "continued_backups"):
+        assert unread[field] == read[field]
+    assert [notice for notice in unread["notices"] if "not verified yet" not in notice] == read["notices"]
+
+    report = host.json(*CONFIRMED)
+    assert (report["proof"], report["keys"]) == ("quarantine", 24)
+    assert has_started_second_etcd(report), "the drill has served only the backup"
+    assert served(host.plane) == before
+
+
+@pytest.mark.integration
+def test_a_mass_deletion_in_an_unread_archive_is_noticed(host: ProtectedHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    keep_changes(host)
+    with host.plane.client() as client:
+        client.kv.put(b"/registry/services/specs/default/late", b"x")
+        client.kv.delete_range(b"/registry/services/", range_end=b"/registry/services0")
+    host.run("run", "--once")
+    empty_the_disk(host.plane)
+    unread = host.plan()
+    monkeypatch.setattr(unread_backup, "READ_AT_ONCE_BYTES", 1 << 30)
+    read = host.plan()
+    assert unread["is_built"]
+    assert any("many keys were deleted" in notice for notice in unread["notices"])
+    assert [notice for notice in unread["notices"] if "not verified yet" not in notice] == read["notices"]
+    assert unread["sources"][0] == read["sources"][0]
+
+
 @pytest.mark.parametrize("flags", [(f"--wal-dir={DATA}/log",), ()], ids=len)
 def test_a_resume_needs_no_repository(
     host: ProtectedHost, monkeypatch: pytest.MonkeyPatch, flags: tuple[str, ...]

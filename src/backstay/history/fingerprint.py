@@ -63,7 +63,7 @@ _NEVER_COUNTED = re.compile(
 _ROLLOUTS = ("replicasets", "controllerrevisions")
 _ALSO_OF_USERS = frozenset(("clusterroles", "clusterrolebindings", "priorityclasses", "roles", "rolebindings"))
 """A control plane writes some of these, so they are not counted. Nothing brings back those that people wrote."""
-_MOST_RESOURCES = 2000
+MOST_RESOURCES = 2000
 _MOST_FOLDERS = 50_000
 """With more, the first line of a stored fingerprint could get too long."""
 
@@ -153,6 +153,8 @@ class KeyTable:
 
     `resources` still includes them, because its sum is compared with numbers that earlier releases have stored.
     """
+    is_sorted: bool = True
+    """False for the table of `fingerprint_after`, which has the changed keys at its end. Such a table is never stored."""
 
     @classmethod
     def of(
@@ -183,7 +185,7 @@ class KeyTable:
                 last = names
                 folders.append(Folder(len(table.hashes) - 1, resource.decode(), namespace.decode()))
             if kind is KeyKind.USER and resource not in _WORKLOADS:
-                counted = resource if resource in counts or len(counts) < _MOST_RESOURCES else b""
+                counted = resource if resource in counts or len(counts) < MOST_RESOURCES else b""
                 counts[counted] += 1
                 if of_pods and namespace and key in of_pods:
                     positions.setdefault(counted.decode(), []).append(len(table.hashes) - 1)

@@ -23,7 +23,7 @@ _LONGEST_HEADER = 16 << 20
 
 def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
     """The pieces of the file. `fields` are added to its first line."""
-    assert state.records is not None and state.keys is not None
+    assert state.records is not None and state.keys is not None and state.keys.is_sorted
     header = {
         **fields,
         "format": _FORMAT,

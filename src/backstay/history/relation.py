@@ -207,13 +207,14 @@ def _has_write(records: RecordIndex, key: int, revision: int) -> bool:
 def _old_keys_fit(new: KeyTable, old: KeyTable, revision: int) -> bool:
     """Whether each key of `new` that was created up to `revision` is in `old`, unchanged or with a lower version."""
     at = 0
+    positions = None if new.is_sorted and old.is_sorted else {key: at for at, key in enumerate(old.hashes)}
     rows = zip(new.hashes, new.create_revisions, new.mod_revisions, new.versions, strict=True)
     for key, created, modified, version in rows:
         if created > revision:
             continue
         try:
-            at = old.hashes.index(key, at)  # both tables are in the order of the keys' names
-        except ValueError:
+            at = old.hashes.index(key, at) if positions is None else positions[key]
+        except (ValueError, KeyError):
             return False
         if old.create_revisions[at] != created:
             return False

@@ -120,3 +120,15 @@ def test_a_batch_that_is_damaged_after_its_opening_is_refused(tmp_path: Path) ->
     reader._whole = bytes(content)
     with pytest.raises(errors.ObjectDamaged):
         rebuild(point, spill=tmp_path, entropy=day.repo.entropy, progress=SilentProgress(), revision=day.last)
+
+
+@pytest.mark.skipif(native.absent is not None, reason="only the extension collects the last changes")
+def test_a_second_opening_does_not_fetch_the_proven_batches_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    day = Day(4)
+    first = PointView(day.open(day.last))
+    state = list(first.alive(day.last))
+    second = PointView(day.open(day.last))
+    proven: list[str] = []
+    monkeypatch.setattr(RunReader, "authenticate", lambda reader: proven.append(reader.name))
+    assert [second.newest(record.key, day.last) for record in state] == state
+    assert proven == day.writer.names[32:-1]

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, options, suggest
+from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
@@ -151,8 +152,8 @@ class Candidate:
     """For an archive: opens it with all its revisions, which the fetched file lacks."""
     at_revision: Callable[[int], Candidate] | None = None
     """For a repository: the candidate of an earlier revision."""
-    open_unread: Callable[[], UnreadBackup | None] | None = None
-    """For a backup in a repository: reads what a plan needs."""
+    open_unread: Callable[[Fingerprint], UnreadBackup | None] | None = None
+    """For a backup in a repository, or the archive after it: reads what a plan needs, besides the backup's fingerprint."""
     is_served: bool = False
     """For a data directory: whether an etcd was seen to answer on it."""
     keeps_database: bool = False

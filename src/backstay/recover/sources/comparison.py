@@ -175,7 +175,7 @@ class SourceComparison:
         if reason := candidate.problem or self._why_given_up(candidate):
             self.left_out[candidate] = reason
             return
-        state = caught(partial(self.reader.state_of, candidate))
+        state = caught(partial(self._state_of, candidate))
         if isinstance(state, BackstayError):
             self.unreadable[candidate] = state
             return
@@ -190,6 +190,14 @@ class SourceComparison:
             self.left_out[candidate] = reason
         elif candidate.kind is Kind.LOCATION:
             self._verify(candidate)
+
+    def _state_of(self, candidate: Candidate) -> KnownState:
+        """The state of an archive follows from that of its backup, if the plan will need no records."""
+        own = self.member.files
+        may_stay_unread = self._defers and candidate.kind is Kind.ARCHIVE
+        if may_stay_unread and own is not None and (unread := self.reader.unread(candidate, own)):
+            return unread.state
+        return self.reader.state_of(candidate)
 
     def _verify(self, candidate: Candidate) -> None:
         verified = caught(lambda: self.reader.verify(self.open(candidate)))

@@ -130,7 +130,7 @@ class Reader(Closing):
         """The data directories that were found to be damaged."""
         self._beside, self._unpacking, self._clock, self._progress = beside, unpacking, clock, progress
         self._read: dict[Candidate, Reading | BackstayError] = {}
-        self._unread: dict[Candidate, Reading] = {}
+        self._unread: dict[Candidate, Reading | None] = {}
         self._remembered: dict[Candidate, Fingerprint | None] = {}
         self._rebuilt: set[Candidate] = set()
         self._stores: list[OpenedStore] = []
@@ -176,24 +176,15 @@ class Reader(Closing):
 
     def describe(self, backup: Candidate, own: MemberFiles) -> Reading:
         """Like `read`, but leaves the records unread if a plan for the member with the files `own` does not need them."""
-        remembered = self._recall(backup)
-        if backup in self._read or backup.open_unread is None or remembered is None or remembered.is_empty:
-            return self.read(backup)
-        if remembered.keys is not None and remembered.keys.count(KeyKind.USER_EXPIRING):
-            return self.read(backup)  # the plan must name these keys, because they may be locks
-        if backup not in self._unread:
-            state = _state_of(backup, remembered)
-            unread = caught(backup.open_unread)
-            if not isinstance(unread, UnreadBackup) or self._may_continue(own, state):
-                return self.read(backup)
-            directory = self.new_directory()
-            local = LocalSource(directory / "data", fetched=directory)
-            reading = Reading(
-                candidate=backup, name=backup.name, local=local, data=unread, time=backup.time, facts=unread.facts
-            )
-            reading.state = state
-            self._unread[backup] = reading
-        return self._unread[backup]
+        return self.unread(backup, own) or self.read(backup)
+
+    def unread(self, candidate: Candidate, own: MemberFiles) -> Reading | None:
+        """The result of `describe` if that has no records; otherwise None."""
+        if candidate in self._read:
+            return None
+        if candidate not in self._unread:
+            self._unread[candidate] = self._open_unread(candidate, own)
+        return self._unread[candidate]
 
     def read_whole(self, directory: Candidate) -> Reading:
         """A data directory as etcd would read it. Raises the errors of opening and verifying it."""
@@ -292,7 +283,26 @@ class Reader(Closing):
             self._remembered[candidate] = remembered if remembered and remembered.keys is not None else None
         return self._remembered[candidate]
 
-    def _may_continue(self, own: MemberFiles, backup: KnownState) -> bool:
+    def _open_unread(self, candidate: Candidate, own: MemberFiles) -> Reading | None:
+        backup = self._recall(candidate.backup or candidate)
+        if candidate.open_unread is None or backup is None or not _is_enough_for_a_plan(backup):
+            return None
+        if self._may_continue(own, backup):
+            return None
+        unread = caught(partial(candidate.open_unread, backup))
+        if not isinstance(unread, UnreadBackup) or not _is_enough_for_a_plan(unread.fingerprint):
+            return None
+        directory = self.new_directory()
+        local = LocalSource(directory / "data", fetched=directory)
+        reading = Reading(
+            candidate=candidate, name=candidate.name, local=local, data=unread, time=candidate.time, facts=unread.facts
+        )
+        reading.state = _state_of(candidate, unread.fingerprint)
+        if candidate.backup is not None:
+            reading.state.base = backup
+        return reading
+
+    def _may_continue(self, own: MemberFiles, backup: Fingerprint) -> bool:
         """Whether the member may have writes that follow `backup`. The plan and the report then compare the two."""
         if last_write(own) is None and not own.database.exists():
             return False
@@ -301,7 +311,7 @@ class Reader(Closing):
         present = next((self.attempt(directory) for directory in self.candidates if directory.files == own), None)
         if not isinstance(present, Reading) or present.is_partial or not present.state.fingerprint.is_empty:
             return True
-        return may_continue(present.state.fingerprint, backup.fingerprint)
+        return may_continue(present.state.fingerprint, backup)
 
     def _open(self, candidate: Candidate, name: str, local: LocalSource) -> Reading:
         self._stores.append(local.open(self._unpacking))
@@ -487,6 +497,11 @@ def _state_of(candidate: Candidate, fingerprint: Fingerprint) -> KnownState:
     is_before_loss = candidate.is_held or candidate.is_before_deletion
     since = candidate.remembered.compared_since if candidate.remembered else None
     return KnownState(fingerprint=fingerprint, is_backup=is_backup, compared_since=since, is_before_loss=is_before_loss)
+
+
+def _is_enough_for_a_plan(state: Fingerprint) -> bool:
+    """A plan must name the expiring keys of users, because they may be locks."""
+    return state.keys is not None and not state.is_empty and not state.keys.count(KeyKind.USER_EXPIRING)
 
 
 def _begins_with_the_cluster(log: Path) -> bool:

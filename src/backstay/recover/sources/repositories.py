@@ -177,7 +177,7 @@ class Backups:
             is_last_resort=self.is_last_resort,
             history=partial(open_state, self.repository, state) if state.window is not None else None,
             at_revision=at_revision,
-            open_unread=partial(open_unread, self.repository, point) if is_backup and state.window is None else None,
+            open_unread=partial(open_unread, self.repository, state) if is_backup == (state.window is None) else None,
             companions=partial(self._completed_companions, point),
             is_incomplete=point.assessment.complete is Answer.NO,
             extra_backup_warning=doubt if is_backup else str,

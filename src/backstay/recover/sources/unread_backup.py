@@ -1,6 +1,7 @@
 """A backup whose records are read only after the plan is confirmed, straight into the new data directory.
 
-Its manifest, its small buckets and the fingerprint on this host have everything that a plan needs.
+Its manifest, its small buckets and the fingerprint on this host have everything that a plan needs. For the end of the archive,
+the plan also reads the batches.
 """
 
 from __future__ import annotations
@@ -9,14 +10,18 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from backstay import errors
 from backstay.backups.restore.restore import DataDirOptions, RestoredPoint, plan_restore, restore
 from backstay.durable import Disk
 from backstay.etcd.messages.transactions import prefix_end
 from backstay.formats import mvcc, schema
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, OBJECT_PREFIXES
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.later_fingerprint import fingerprint_after
 from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.recover.sources.authority import PUBLISHED
-from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.archive.moments import MomentReader, open_chosen
+from backstay.repository.archive.timeline import State
 from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.native_records import spilled_bytes
 from backstay.repository.points.reader import PointReader
@@ -38,7 +43,8 @@ class UnreadBackup:
     """`facts` lack what only the records show. `authority` is the value of the key `PUBLISHED`."""
 
     repository: Repository
-    manifest: Manifest
+    state: State
+    fingerprint: Fingerprint
     facts: SourceFacts
     authority: bytes
     spilled_bytes: int
@@ -46,19 +52,55 @@ class UnreadBackup:
 
     def restore(self, options: DataDirOptions, *, disk: Disk, clock: Clock, progress: Progress) -> RestoredPoint:
         """Write and prove the data directory. Raises as `backups.restore.restore` does."""
-        with reserved(self.repository, self.manifest):
-            point = PointReader(self.repository, self.manifest)
-            plan = plan_restore(point, options.targets[0].directory, directory=options)
-            return restore(point, plan, disk=disk, clock=clock, entropy=os.urandom, progress=progress)
+        with reserved(self.repository, self.state.point):
+            point = open_chosen(self.repository, self.state)
+            plan = plan_restore(point, options.targets[0].directory, directory=options, revision=self.facts.revision)
+            restored = restore(point, plan, disk=disk, clock=clock, entropy=os.urandom, progress=progress)
+        assert restored.directory is not None
+        if self.state.window is not None and restored.directory.live_key_count != self.fingerprint.key_count:
+            raise errors.POINT_UNPROVEN.error(
+                "the restored data differs from the plan",
+                why=f"it has {restored.directory.live_key_count} keys instead of {self.fingerprint.key_count}",
+            )
+        return restored
 
 
-def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | None:
-    """None if a plan should read the backup. Raises the errors of reading if a key or a file is missing."""
-    point = PointReader(repository, manifest)
+def open_unread(repository: Repository, state: State, backup: Fingerprint) -> UnreadBackup | None:
+    """`state` is a backup with the fingerprint `backup`, or the end of the archive after it. None if a plan should read it.
+
+    Raises the errors of reading if a key or a file is missing, or if a batch is damaged.
+    """
+    point = open_chosen(repository, state)
     recorded = point.facts
     if recorded.file.size <= READ_AT_ONCE_BYTES or point.manifest.is_state_only:
         return None
+    if not isinstance(point, MomentReader):
+        facts = _facts_of(point, recorded.file.size, recorded.file.pages_sha256)
+        fingerprint: Fingerprint | None = backup
+    else:
+        revision = point.newest_revision
+        if state.revision != revision or backup.revision != recorded.revision:
+            return None
+        if (changes := point.changes_at_end()) is None:
+            return None
+        point = point.to_restore(revision)
+        facts = _facts_of(point, recorded.file.size + changes.size, sha256="")
+        fingerprint = None if facts is None else fingerprint_after(backup, changes.last_records(), revision)
+    if facts is None or fingerprint is None:
+        return None
     published = point.newest(PUBLISHED)
+    return UnreadBackup(
+        repository=repository,
+        state=state,
+        fingerprint=fingerprint,
+        facts=facts,
+        authority=mvcc.decode_key_value(published.value).value if published is not None else b"",
+        spilled_bytes=spilled_bytes(point),
+    )
+
+
+def _facts_of(point: PointReader, file_size: int, sha256: str) -> SourceFacts | None:
+    """The facts of the newest revision of `point`; None if a plan needs its records."""
     contents = Contents()
     for bucket, key, value in point.entries():
         if (bucket, key) == (schema.META, schema.SALVAGED):
@@ -67,21 +109,17 @@ def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | No
             contents.take(bucket, key, value)
     facts = facts_of_contents(
         contents,
-        description=manifest.id,
-        file_size=recorded.file.size,
-        revision=Revision(recorded.revision),
-        compact_revision=Revision(recorded.compact_revision),
+        description=point.manifest.id,
+        file_size=file_size,
+        revision=Revision(point.newest_revision),
+        compact_revision=Revision(point.facts.compact_revision),
     )
-    prefix = _first_used(PointView(point), KUBERNETES_PREFIXES)
-    facts = replace(facts, kubernetes_prefix=prefix, sha256=recorded.file.pages_sha256)
-    if facts.lease_count and not _first_used(PointView(point), OBJECT_PREFIXES):
+    view = PointView(point)
+    if (facts.lease_count or point.granted) and not _first_used(view, OBJECT_PREFIXES):
         return None  # the plan must name the keys of the leases that it drops
-    if any(ENCRYPTED_MAGIC in record.value for record in PointView(point).records(_SECRETS, prefix_end(_SECRETS))):
+    if any(ENCRYPTED_MAGIC in record.value for record in view.records(_SECRETS, prefix_end(_SECRETS))):
         return None  # the plan must check that the API server has their keys
-    authority = mvcc.decode_key_value(published.value).value if published is not None else b""
-    return UnreadBackup(
-        repository=repository, manifest=manifest, facts=facts, authority=authority, spilled_bytes=spilled_bytes(point)
-    )
+    return replace(facts, kubernetes_prefix=_first_used(view, KUBERNETES_PREFIXES), sha256=sha256)
 
 
 def _first_used(view: PointView, prefixes: Sequence[bytes]) -> str:

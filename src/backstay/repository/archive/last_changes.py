@@ -49,6 +49,11 @@ _in_use: WeakValueDictionary[str, LastChanges] = WeakValueDictionary()
 """The same results by their last batch, whose name has the hash of the whole chain. A command may open a repository twice."""
 
 
+def are_few(batches: Sequence[Batch]) -> bool:
+    """Whether `batches` are best merged one by one."""
+    return len(batches) <= _MOST_MERGED
+
+
 def known_changes(window: Window, revision: int) -> LastChanges | None:
     """An earlier result of `last_changes` that suits the state at `revision`. This reads nothing."""
     newest_first = reversed(_up_to(window, revision)[-_MOST_MERGED - 1 :])
@@ -62,7 +67,7 @@ def last_changes(window: Window, revision: int, reads_at_once: int) -> LastChang
     of each batch is proven; the caller must prove the chain (`require_chain_content`).
     """
     batches = _up_to(window, revision)
-    if native.absent is not None or len(batches) <= _MOST_MERGED:
+    if native.absent is not None or are_few(batches):
         return None
     results = _known.setdefault(batches[0].reader, deque(maxlen=_MOST_KEPT))
     found = known_changes(window, revision)

@@ -11,13 +11,17 @@ With all of them, the database could be many times as large as the source ever w
 from __future__ import annotations
 
 import copy
+from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import groupby
+from operator import attrgetter
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.repository.archive.batches import require_chain_content
-from backstay.repository.archive.last_changes import LastChanges, known_changes, last_changes
+from backstay.repository.archive.last_changes import LastChanges, are_few, known_changes, last_changes
 from backstay.repository.archive.timeline import State
 from backstay.repository.archive.windows import Window, new_runs
 from backstay.repository.lineage.catalogue import facts_of
@@ -34,6 +38,23 @@ def open_chosen(repository: Repository, chosen: State) -> PointReader:
     if chosen.window is not None:
         return MomentReader(repository, chosen.window)
     return PointReader(repository, chosen.point)
+
+
+class Changes(NamedTuple):
+    """Proven `runs` that have the last record of each key which has changed since a backup."""
+
+    runs: Sequence[RunReader]
+
+    @property
+    def size(self) -> int:
+        """At least the bytes of these records."""
+        return sum(frame.unpacked for run in self.runs for frame in run.footer.frames)
+
+    def last_records(self) -> Iterator[StoredRecord]:
+        """These records, in the order of keys."""
+        merged = merge.merged(run.records() for run in self.runs)
+        for _, records in groupby(merged, key=attrgetter("key")):
+            yield deque(records, maxlen=1).pop()
 
 
 class MomentReader(PointReader):
@@ -101,6 +122,17 @@ class MomentReader(PointReader):
         changes = self._last_changes(revision)
         return ((), ()) if changes is None else (changes.deleted, frozenset(changes.batches))
 
+    def changes_at_end(self) -> Changes | None:
+        """What the batches have changed up to the end of the window. None if finding that out takes as long as a restore."""
+        window = self._archived
+        if window.next is not None or window.end <= window.start:
+            return None
+        if not are_few(window.batches) and self._last_changes(window.end) is None:
+            return None
+        reader = self.to_restore(window.end)
+        assert isinstance(reader, MomentReader)
+        return Changes(reader._after())
+
     def entries(self) -> Iterator[BucketElement]:
         stored = super().entries()
         return merge.compacted_entries(stored, self.facts.compact_revision) if self._is_compacted else stored
@@ -124,7 +156,9 @@ class MomentReader(PointReader):
             window = self._archived
             # This comes first, because it hashes the batches while it reads them.
             changes = None if self._only_revision is None else self._last_changes(self._only_revision)
-            require_chain_content(window.batches, self._repository.store.features().reads_at_once)
+            proven = frozenset(() if changes is None else changes.batches)
+            unproven = [batch for batch in window.batches[:-1] if batch.reader.name not in proven]
+            require_chain_content([*unproven, *window.batches[-1:]], self._repository.store.features().reads_at_once)
             later = [batch.reader for batch in window.batches] if window.next is None else self._of_next(window)
             self._later = later if changes is None else [changes.run, *later[len(changes.batches) :]]
         return self._later

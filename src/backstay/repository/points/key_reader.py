@@ -162,7 +162,8 @@ class PointView:
     def newest(self, key: bytes, at: int) -> StoredRecord | None:
         """The record of one key at revision `at`; None if the key did not exist."""
         found: StoredRecord | None = None
-        readers = self._chain if at == self.revision else self._for_state(at, may_read=False)._readers
+        view = self if at == self.revision else self._for_state(at, may_read=False)
+        readers = self._chain if at == self.revision else view._readers
         for reader in sorted(readers, key=lambda run_reader: run_reader.footer.end, reverse=True):
             footer = reader.footer
             if footer.start >= at or (found is not None and found.main > footer.end):
@@ -170,7 +171,7 @@ class PointView:
             for record in (reader.newest(key, self._cache),) if footer.end <= at else reader.of_key(key, self._cache):
                 if record is not None and record.main <= at and (found is None or record[1:3] > found[1:3]):
                     found = record
-        return self._if_alive(found)
+        return view._if_alive(found)
 
     def _for_state(self, at: int, *, may_read: bool) -> PointView:
         """A view that has the state at `at`, and perhaps no other. After a day of changes, it has far fewer runs."""
