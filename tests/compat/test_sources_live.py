@@ -6,14 +6,17 @@ import json
 import subprocess
 import threading
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from backstay import errors
 from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
+from backstay.etcd.services.kv import KV
 from backstay.resolve.clusters import listens
 from backstay.sources import Selection, live_history, open_direct
+from backstay.sources.selection import seek_among
 from backstay.text.values import NO_COMPACTION, Revision
 from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, free_ports
 from tests.support.harness import peers
@@ -81,6 +84,25 @@ def test_the_history_is_whole_although_etcd_reports_its_progress_too_early(
         client.kv.compact(compacted)
         for key, values in [(b"/changed", [b"1", b"2", b"3"]), (b"/deleted", [b"0", b""]), (b"/never", [])] * 3:
             assert [each.item.value for each in live_history.records(client, key, b"", last, compacted)] == values
+
+
+@pytest.mark.parametrize(("room", "single_reads"), [(1 << 20, 0), (1, 70)], ids=["with room", "without room"])
+def test_the_values_at_the_compact_revision_are_read_in_pages_or_only_where_they_are_sought(
+    etcd: EtcdProcess, monkeypatch: pytest.MonkeyPatch, room: int, single_reads: int
+) -> None:
+    monkeypatch.setattr(live_history, "_AHEAD_BYTES", room)
+    written = [(b"/%03d" % number, b"%d" % number) for number in reversed(range(120))]
+    with Client(options(etcd)) as client:
+        for key, value in written:
+            last = client.kv.put(key, value).header.revision
+        client.kv.compact(last)
+        with mock.patch.object(KV, "get", autospec=True, side_effect=KV.get) as get:
+            stored = live_history.records(client, b"/", b"0", last, last)
+            assert [(each.item.key, each.item.value) for each in stored] == written
+            assert get.call_count == single_reads
+            sought = live_history.records(client, b"/", b"0", last, last, seek=seek_among([b"/007"]))
+            assert [each.item.value for each in sought] == [b"7"]
+            assert get.call_count == single_reads + 1
 
 
 def test_the_commands_read_the_etcd_that_a_unit_of_this_host_describes(

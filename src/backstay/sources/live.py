@@ -138,7 +138,7 @@ class LiveSource(Closing):
         matches = selection.matches
         newest, compacted = self.revision, self.compact_revision
         parts = [
-            live_history.records(self._client, key, range_end, newest, compacted, first)
+            live_history.records(self._client, key, range_end, newest, compacted, first, selection.seek)
             for key, range_end in self._ranges(selection)
         ]
         for record in heapq.merge(*parts, key=lambda stored: stored.revision[:2]):

@@ -16,6 +16,7 @@ import math
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.etcd.client import Client
@@ -26,6 +27,9 @@ from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.sources.source import FIRST
 from backstay.text.values import NO_COMPACTION, Revision
 
+if TYPE_CHECKING:
+    from backstay.repository.records import Seek
+
 _ASK_SECONDS = 0.15
 """The pause between two requests for progress. Every 0.1 s, etcd sends events to watches that lag behind; the pause is longer."""
 
@@ -33,6 +37,8 @@ _SILENT_ASKS = 20
 _MOST_SILENCES = 10
 _ANSWERS = 2
 _PAGE_KEYS = 50
+_AHEAD_BYTES = 32 << 20
+"""So much of the values at the compact revision is read in pages. Each further value takes a request."""
 
 
 def records(
@@ -42,14 +48,15 @@ def records(
     revision: Revision,
     compact_revision: Revision,
     since: Revision = FIRST,
+    seek: Seek | None = None,
 ) -> Iterator[Record]:
     """The records of the range from `since` up to `revision`, in order. Sub revisions are numbered from 0, as etcd returns none.
 
-    Raises `REVISION_COMPACTED` if the history is compacted while it is read.
+    Keys that `seek` skips may be missing. Raises `REVISION_COMPACTED` if the history is compacted while it is read.
     """
     first = Revision(1) if compact_revision == NO_COMPACTION else Revision(compact_revision + 1)
     if compact_revision != NO_COMPACTION and since <= compact_revision:
-        yield from _state(client, key, range_end, compact_revision)
+        yield from _state(client, key, range_end, compact_revision, seek)
     first = max(first, since)
     if first > revision:
         return
@@ -116,13 +123,28 @@ def _cancelling(watcher: Watcher) -> Iterator[Watcher]:
             raise
 
 
-def _state(client: Client, key: bytes, range_end: bytes, at: Revision) -> Iterator[Record]:
-    """The records that a compaction at `at` has kept, oldest first. Each value is read only when its record is needed."""
+def _state(client: Client, key: bytes, range_end: bytes, at: Revision, seek: Seek | None) -> Iterator[Record]:
+    """The records that a compaction at `at` has kept, oldest first, without the keys that `seek` skips."""
     found = client.kv.range(key, range_end=range_end, revision=at, keys_only=True).items
-    for item in sorted(found, key=lambda key_value: (key_value.mod_revision, key_value.key)):
-        whole = client.kv.get(item.key, revision=at)
+    wanted = [item for item in found if seek is None or seek(item.key) == item.key]
+    are_most = len(wanted) > max(_PAGE_KEYS, len(found) // 2)
+    ahead = _first_values(client, key, range_end, at) if are_most else {}
+    for item in sorted(wanted, key=lambda key_value: (key_value.mod_revision, key_value.key)):
+        whole = ahead.pop(item.key, None) or client.kv.get(item.key, revision=at)
         if whole is not None:
             yield Record(RevisionKey(whole.mod_revision, 0), as_stored(whole))
+
+
+def _first_values(client: Client, key: bytes, range_end: bytes, at: Revision) -> dict[bytes, results.KeyValue]:
+    """The first items of the range by their keys, up to about `_AHEAD_BYTES`."""
+    items: dict[bytes, results.KeyValue] = {}
+    size = 0
+    for page in client.kv.range_pages(key, range_end=range_end, revision=at, page_keys=_PAGE_KEYS):
+        items.update((item.key, item) for item in page.items)
+        size += sum(len(item.key) + len(item.value) for item in page.items)
+        if size >= _AHEAD_BYTES:
+            break
+    return items
 
 
 def _record(event: Event, sub: int) -> Record:

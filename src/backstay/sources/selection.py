@@ -32,7 +32,7 @@ class Selection:
     pattern: re.Pattern[bytes] | None = None
     text: str = field(default="", compare=False)
     seek: Seek | None = field(default=None, compare=False)
-    """A hint: the caller does not need the keys that it skips. A repository leaves them out; other sources return them."""
+    """A hint: the caller does not need the keys that it skips. A repository leaves them out; other sources may return them."""
 
     @classmethod
     def parse(cls, text: str) -> Selection:

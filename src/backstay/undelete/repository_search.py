@@ -340,7 +340,7 @@ class StateSearch:
         if accident.first.is_in_gap or losses is not accident.last.losses or start is None:
             return None
         end = self._ends[losses]
-        everywhere = (_timed(loss, end.window) for loss in Losses(losses.objects, Scope()).after(start))
+        everywhere = (_timed(loss, end.window) for loss in losses.everywhere().after(start))
         deletions = deletions_around(accident, everywhere)
         return self._recent.lost_objects(deletions, lambda loss: self._name(end, loss.revision)) or LostObjects()
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from functools import cached_property, lru_cache
+from functools import lru_cache
 from typing import NamedTuple
 
 from backstay import errors
@@ -32,7 +32,7 @@ from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.printers.label_selectors import LabelSelector
 from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping
-from backstay.kube.values import Identity, JsonObject, KubernetesObject
+from backstay.kube.values import Head, Identity, JsonObject, KubernetesObject
 from backstay.sources.repository.source import RepositorySource
 from backstay.sources.selection import Selection, seek_among
 from backstay.text.values import Revision
@@ -136,6 +136,7 @@ class Losses:
         """Skips only keys for which `concerns` is false."""
         self._seek_nearby = objects.seek(namespaces, _may_be_lost)
         self._seek_anywhere = None if scope.with_other_keys else objects.seek(None, _may_be_lost)
+        self._unfinished: dict[bytes, int] | None = None
         self._at = lru_cache(maxsize=1)(objects.at)
         self._context = ExportContext(
             exists=lambda *_: True,
@@ -143,6 +144,13 @@ class Losses:
             restores_pod=restores_pod(objects),
             release=objects.release,
         )
+
+    def everywhere(self) -> Losses:
+        """The deletions of all objects in the same source."""
+        wide = Losses(self.objects, Scope())
+        if self._unfinished is not None and not self._scope.with_other_keys:
+            wide._unfinished = self._unfinished  # finding them reads every value
+        return wide
 
     def includes(self, obj: KubernetesObject) -> bool:
         """Whether the object is in the scope, and is missed when it is gone."""
@@ -218,14 +226,20 @@ class Losses:
 
     def since_end(self, present: Present) -> Iterator[Loss]:
         """The losses of the scope between the end of the source and the running cluster."""
-        for obj in self.at_end(self._fits):
+        versions = present.versions if isinstance(present, _LaterState) else {}
+
+        def may_be_lost(head: Head) -> bool:
+            is_unchanged = versions.get(head.key) == head.mod_revision
+            return self._fits(head.identity) and (not is_unchanged or self.counts_edits(head.identity))
+
+        for obj in self.at_end(may_be_lost):
             yield from self._loss(obj, present(obj), self.objects.revision)
 
-    def at_end(self, is_wanted: Callable[[Identity], bool]) -> Iterator[KubernetesObject]:
+    def at_end(self, is_wanted: Callable[[Head], bool]) -> Iterator[KubernetesObject]:
         """The wanted objects of the scope with which the source ends."""
-        keys = {head.key for head in self.objects.heads(seek=self.seek) if is_wanted(head.identity)}
+        keys = {head.key for head in self.objects.heads(seek=self.seek) if is_wanted(head)}
         _ = self.objects.resources
-        return filter(self.includes, self.objects.objects(only=keys))
+        return filter(self.includes, self.objects.objects(only=keys) if keys else ())
 
     def until(self, later: Objects) -> Iterator[Loss]:
         """The losses between the end of the source and a later state, of any scope."""
@@ -277,14 +291,16 @@ class Losses:
             return selection
         seek = selection.seek or (lambda key: key)
         keys = source.deleted_keys(Revision(first + 1), seek)
-        keys.update(key for key, written in self._unfinished_endings.items() if written > first and seek(key) == key)
+        keys.update(key for key, written in self._unfinished_endings().items() if written > first and seek(key) == key)
         return replace(selection, seek=seek_among(keys))
 
-    @cached_property
     def _unfinished_endings(self) -> dict[bytes, int]:
         """The keys that are Terminating at the end or belong to Helm, each with the revision of its last write."""
-        items = self.objects.source.items(Selection(seek=self._seek_anywhere))
-        return {item.key: item.mod_revision for item in items if _is_helm_key(item.key) or self._is_terminating(item)}
+        if self._unfinished is None:
+            items = self.objects.source.items(Selection(seek=self._seek_anywhere))
+            endings = (item for item in items if _is_helm_key(item.key) or self._is_terminating(item))
+            self._unfinished = {item.key: item.mod_revision for item in endings}
+        return self._unfinished
 
     def _between(self, selection: Selection, first: Revision, last: Revision) -> Iterator[Loss]:
         source, _ = self.objects.source, self.objects.resources
@@ -435,15 +451,21 @@ class Losses:
 
 def present_in(later: Objects) -> Present:
     """Reads the objects of a later state of the same etcd. Those that have not changed are not decoded again."""
-    entries = later.source.keys(Selection(), later.settings.at, sizes=False)
-    versions = {entry.key: entry.mod_revision for entry in entries}
-    _ = later.resources
+    return _LaterState(later)
 
-    def present(obj: KubernetesObject) -> JsonObject | None:
-        now = obj if versions.get(obj.key) == obj.mod_revision else later.read(obj.key)
+
+class _LaterState:
+    """A `Present` that knows the revision of each key's last write."""
+
+    def __init__(self, later: Objects) -> None:
+        self._later = later
+        entries = later.source.keys(Selection(), later.settings.at, sizes=False)
+        self.versions = {entry.key: entry.mod_revision for entry in entries}
+        _ = later.resources
+
+    def __call__(self, obj: KubernetesObject) -> JsonObject | None:
+        now = obj if self.versions.get(obj.key) == obj.mod_revision else self._later.read(obj.key)
         return None if now is None else now.json or {}
-
-    return present
 
 
 def _is_helm_key(key: bytes) -> bool:

@@ -83,7 +83,7 @@ def _with_other_versions(
 ) -> StateChoice:
     """`choice` with the states before the other accidents of the existing objects that are named or overwritten."""
     state = Losses(chosen.state_before, scope)
-    wanted = state.at_end(lambda identity: state.counts_edits(identity) or state.is_named_with_type(identity))
+    wanted = state.at_end(lambda head: state.counts_edits(head.identity) or state.is_named_with_type(head.identity))
     existing = [obj for obj in wanted if not is_gone(present(obj))]
     if not existing:
         return choice

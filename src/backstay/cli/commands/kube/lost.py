@@ -24,6 +24,7 @@ from backstay.errors import ExitStatus
 from backstay.errors.suggest import Command, arguments, fragment, options
 from backstay.kube.resource_arguments import compared, requests_of, warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
+from backstay.runtime.malloc import keep_small_blocks
 from backstay.telemetry import SilentReporter
 from backstay.text.plural import counted
 from backstay.undelete.state_read import StateRead
@@ -96,6 +97,7 @@ def lost(
     from backstay.resolve.point_in_time import period_of_opened
     from backstay.undelete.state_finder import StateFinder
 
+    keep_small_blocks()
     if first is None:
         first, sources = implied_source(kube.sources, call.reporting, "--from")
         kube = replace(kube, sources=sources)

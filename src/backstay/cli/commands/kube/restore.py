@@ -18,6 +18,7 @@ from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Duration
 from backstay.errors import ExitStatus
 from backstay.resolve.kube_settings import KubeSettings
+from backstay.runtime.malloc import keep_small_blocks
 
 
 @own_command(
@@ -111,6 +112,7 @@ def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> i
     from backstay.undelete.job import open_job
     from backstay.undelete.request import RestoreRequest
 
+    keep_small_blocks()
     request = RestoreRequest(source=source, kube=kube, **options)
     with open_job(request, caller_of(call), call.environment) as job, Screens(call, job) as screens:
         if (plan := job.plan()) is None:

@@ -52,6 +52,7 @@ from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.recovery.later_pki import only_pki_is_missing
 from backstay.resolve.sources import Sources
 from backstay.runtime.machine import SYSTEM_STATE
+from backstay.runtime.malloc import keep_small_blocks
 
 if TYPE_CHECKING:
     from backstay.remote.statefulset.connection import Target
@@ -229,6 +230,7 @@ def command(
 
     If the cluster runs and only some objects are gone, use `backstay kube restore`: it keeps all later changes.
     """
+    keep_small_blocks()
     call.dry_run = call.dry_run or plan_only
     if host_names is not None or statefulset is not None:
         from backstay.cli.commands.recover.hosts import recover_hosts
