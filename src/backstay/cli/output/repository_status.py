@@ -21,8 +21,10 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
 
     A cluster for which backstay.toml names this repository gets the same verdict as without REPO, but only this copy is listed.
     """
+    named = with_entry_of(location, access).named
+    configured = [] if named is None else named.configuration.clusters_of(named.entry.name)
     try:
-        status = read_status(location, cluster, access, reporting)
+        status = read_status(location, cluster, access, reporting, without=[one.name for one in configured])
     except errors.RepositoryMissing:
         from backstay.resolve.status.plain import read_plain_status
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from backstay import errors
@@ -35,8 +36,10 @@ def unconfigured_copy(location: str, answer: CopyState | errors.BackstayError) -
     return CopyStatus(name=location, form="repository", location=location, place=place, state=state, failure=failure)
 
 
-def read_status(location: str, cluster: str, access: Access, reporter: Reporter) -> RepositoryStatus:
-    """All clusters with backups in one repository, without their promises."""
+def read_status(
+    location: str, cluster: str, access: Access, reporter: Reporter, *, without: Collection[str] = ()
+) -> RepositoryStatus:
+    """All clusters with backups in one repository, without their promises. The caller judges those in `without`."""
     now = SystemClock().now()
     with opened_repository(location, access, reporter, reads_only_new=True) as repository:
         catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
@@ -45,7 +48,8 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         going = read_marked_points(repository, catalogue)
         configured = with_entry_of(location, access)
         found = []
-        for name in sorted({point.cluster for point in (*catalogue.points, *going) if cluster in ("", point.cluster)}):
+        names = {point.cluster for point in (*catalogue.points, *going) if cluster in ("", point.cluster)}
+        for name in sorted(names.difference(without)):
             host = HostView(
                 name=location,
                 cluster=name,
