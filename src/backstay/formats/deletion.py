@@ -19,7 +19,7 @@ class DeletedKeys:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Deletion:
+class MassDeletion:
     """The keys of `backup` that the next backup of this host has lacked. The object of a namespace counts as one of its keys."""
 
     backup: str

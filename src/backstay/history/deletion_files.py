@@ -1,6 +1,6 @@
 """The deletions that a host follows, beside its fingerprints (docs/formats/history.md).
 
-STATE/history/<cluster>/<destination>/deletion-<backup>      a line of JSON with the `Deletion`, and one with the hashes
+STATE/history/<cluster>/<destination>/deletion-<backup>      a line of JSON with the `MassDeletion`, and one with the hashes
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from backstay.durable import Disk, rewrite
-from backstay.formats.deletion import Deletion
+from backstay.formats.deletion import MassDeletion
 from backstay.history.deletions import FollowedDeletion
 from backstay.text.typed_json import from_json, to_json
 
@@ -25,17 +25,17 @@ class DeletionFiles:
     def __init__(self, directory: Path, disk: Disk) -> None:
         self._directory, self._disk = directory, disk
 
-    def summary(self, backup: str) -> Deletion | None:
+    def summary(self, backup: str) -> MassDeletion | None:
         """The deletion after `backup`, without its hashes."""
         with suppress(*_UNREADABLE), self._file(backup).open("rb") as file:
-            return from_json(Deletion, json.loads(file.readline()), ignores_unknown=True)
+            return from_json(MassDeletion, json.loads(file.readline()), ignores_unknown=True)
         return None
 
     def read(self, backup: str) -> FollowedDeletion | None:
         """The deletion after `backup`."""
         with suppress(*_UNREADABLE):
             summary, hashes = map(json.loads, self._file(backup).read_bytes().splitlines())
-            deletion = from_json(Deletion, summary, ignores_unknown=True)
+            deletion = from_json(MassDeletion, summary, ignores_unknown=True)
             if all(group.deleted <= len(keys) for group, keys in zip(deletion.groups, hashes, strict=True)):
                 return FollowedDeletion(deletion, hashes)
         return None

@@ -16,7 +16,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from backstay.formats.deletion import DeletedKeys, Deletion
+from backstay.formats.deletion import DeletedKeys, MassDeletion
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.history.fingerprint import KeyTable, is_workload, key_hash
 
@@ -27,7 +27,7 @@ NAMESPACES = "namespaces"
 class FollowedDeletion(NamedTuple):
     """A deletion, and the hashes of the keys in each of its groups: first the deleted ones, then those that may follow."""
 
-    deletion: Deletion
+    deletion: MassDeletion
     hashes: Sequence[Sequence[int]]
 
 
@@ -52,7 +52,7 @@ def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported
         for (resource, namespace), keys in gone.items()
     )
     has_objects = any(before.resources or ()) and _birth_of_cluster(before) == _birth_of_cluster(after)
-    deletion = Deletion(backup=backup, groups=groups, has_objects=has_objects, is_reported=is_reported)
+    deletion = MassDeletion(backup=backup, groups=groups, has_objects=has_objects, is_reported=is_reported)
     return FollowedDeletion(deletion, [keys + left.get(group, []) for group, keys in gone.items()])
 
 

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, advice, arguments, fragment, options, suggest
 from backstay.formats.break_kind import BreakKind
-from backstay.formats.deletion import Deletion
+from backstay.formats.deletion import MassDeletion
 from backstay.history.deletions import NAMESPACES
 from backstay.history.holds import KeptBackup, LossFinding
 from backstay.text.plural import counted, plural
@@ -75,7 +75,7 @@ class Event:
         return self.finding.severity is Severity.NOTE
 
     @property
-    def deletion(self) -> Deletion | None:
+    def deletion(self) -> MassDeletion | None:
         return next(filter(None, (kept.deletion for kept in (self.backup, *self.kept.values()))), None)
 
     @property
@@ -228,7 +228,7 @@ def _belongs_to(event: Event, finding: Finding, kept: KeptBackup) -> bool:
     return kept.since == other.since or 2 * overlap > min(kept.until - kept.since, other.until - other.since)
 
 
-def describe_deletion(deletion: Deletion, *, with_names: bool = True) -> str:
+def describe_deletion(deletion: MassDeletion, *, with_names: bool = True) -> str:
     """Such as `namespace production (9 objects) was deleted`."""
     main = _main_namespaces(deletion)
     inside, others = main.total(), deletion.deleted - main.total()
@@ -245,7 +245,7 @@ def describe_deletion(deletion: Deletion, *, with_names: bool = True) -> str:
     return f"{subject}{rest} {plural(number, 'was', 'were')} deleted"
 
 
-def _describe_rest(deletion: Deletion, *, with_names: bool) -> str:
+def _describe_rest(deletion: MassDeletion, *, with_names: bool) -> str:
     back = (
         f"{deletion.deleted - deletion.missing} of {counted(deletion.deleted, f'deleted {_noun(deletion)}')} are back"
     )
@@ -259,7 +259,7 @@ def _describe_rest(deletion: Deletion, *, with_names: bool) -> str:
     return f"{back}; not back: {_listed([f'{count} of the {name}' for name, count in rest.most_common()])}"
 
 
-def _main_namespaces(deletion: Deletion) -> Counter[str]:
+def _main_namespaces(deletion: MassDeletion) -> Counter[str]:
     """The deleted namespaces, or else the largest one, with their numbers of deleted keys. None unless they have most keys."""
     counts: Counter[str] = Counter()
     for group in (group for group in deletion.groups if group.namespace and deletion.has_objects):
@@ -271,11 +271,11 @@ def _main_namespaces(deletion: Deletion) -> Counter[str]:
     return Counter()
 
 
-def _deleted_namespaces(deletion: Deletion) -> set[str]:
+def _deleted_namespaces(deletion: MassDeletion) -> set[str]:
     return {group.namespace for group in deletion.groups if group.resource == NAMESPACES and group.deleted}
 
 
-def _noun(deletion: Deletion) -> str:
+def _noun(deletion: MassDeletion) -> str:
     return "object" if deletion.has_objects else "key"
 
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.formats.break_kind import BreakKind
-from backstay.formats.deletion import Deletion
+from backstay.formats.deletion import MassDeletion
 from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ class KeptBackup:
     is_plain: bool = False
     cluster_to_name: str = ""
     """Its cluster, if the repository also has others."""
-    deletion: Deletion | None = None
+    deletion: MassDeletion | None = None
     counts: tuple[int, ...] = ()
     """The numbers of users' keys before and after the loss, if they are known."""
     last_state: LastState | None = None

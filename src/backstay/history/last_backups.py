@@ -22,7 +22,7 @@ from backstay import errors
 from backstay.durable import Disk, durable_file, make_directories, translated
 from backstay.durable.state_directory import StateDirectory
 from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome, series_of
-from backstay.formats.deletion import Deletion
+from backstay.formats.deletion import MassDeletion
 from backstay.formats.membership import Member
 from backstay.history.breaks import Break, find_break
 from backstay.history.deletion_files import DeletionFiles
@@ -251,7 +251,7 @@ class LastBackups:
             return [last for last in former if any(last.time < new.time and new.is_of_same_etcd(last) for new in own)]
         return []
 
-    def follow_deletions(self, held: Sequence[str], new: LastBackup, max_key_loss: float) -> list[Deletion]:
+    def follow_deletions(self, held: Sequence[str], new: LastBackup, max_key_loss: float) -> list[MassDeletion]:
         """Count which deleted keys of the backups that are `held` for one break are back in `new`. Raises the errors of writing.
 
         Each host answers only for the backups that it remembers: those of the others may have keys that it has never seen.

@@ -10,7 +10,7 @@ from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats.comparison import Outcome
-from backstay.formats.deletion import Deletion
+from backstay.formats.deletion import MassDeletion
 from backstay.history.holds import HISTORY_BREAK, KeptBackup, OpenHold, hold_finding, warnings_among
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
@@ -19,7 +19,7 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import first_held_point, has_most_keys_back, open_breaks
 from backstay.repository.retention.holds import Hold
 
-FindDeletion = Callable[[str, str], Deletion | None]
+FindDeletion = Callable[[str, str], MassDeletion | None]
 """What this host knows about the deletion after a backup. It gets the cluster, and the id of the backup."""
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
-from backstay.formats.deletion import Deletion
+from backstay.formats.deletion import MassDeletion
 from backstay.history.holds import LossFinding, warnings_among
 from backstay.history.repository_holds import hold_findings
 from backstay.repository.archive.timeline import State
@@ -38,7 +38,7 @@ def warn_of_breaks(
 ) -> None:
     """Print the breaks of `cluster`, or of all clusters, about which nobody has decided. Raises the errors of the storage."""
 
-    def find_deletion(name: str, backup: str) -> Deletion | None:
+    def find_deletion(name: str, backup: str) -> MassDeletion | None:
         return state_of(access, repository).deletion_after(name, backup)
 
     found = warnings_among(hold_findings(repository, name_of(repository, access), cluster, find_deletion))

@@ -42,7 +42,7 @@ from backstay.crypto.signatures import SigningKey, read_document, read_signing_k
 from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
 from backstay.durable.state_directory import SIGNING_KEY, StateDirectory
 from backstay.errors.suggest import advice
-from backstay.formats.deletion import Deletion
+from backstay.formats.deletion import MassDeletion
 from backstay.repository import object_names
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.manifest import Manifest, RunReference
@@ -271,7 +271,7 @@ class WriterState:
 
         return LastBackups(self._directory.parent, cluster, self._directory.name, self._disk)
 
-    def deletion_after(self, cluster: str, backup: str) -> Deletion | None:
+    def deletion_after(self, cluster: str, backup: str) -> MassDeletion | None:
         """What this host knows about the keys that were deleted after a held backup."""
         return self.last_backups(cluster).deletions.summary(backup)
 
