@@ -422,6 +422,29 @@ def test_an_etcd_that_goes_back_to_a_state_after_the_last_backup_is_not_ok(
     assert keys_of_the_advised_state(story, "before.db") == 40
 
 
+@pytest.mark.parametrize("first", ["cp1", "cp3"])
+def test_every_host_reports_lost_changes_whichever_makes_the_next_backup(
+    hosts: TimerHosts, etcd: EtcdProcess, tmp_path: Path, first: str
+) -> None:
+    story = Story(hosts, etcd, THREE)
+    story.edit(r"(?m)^keep_changes = .*", 'keep_changes = "1d"')
+    story.edit(r"(?m)^keep_daily = .*", "keep_daily = 2")
+    go_back_after_the_last_backup(story, tmp_path / "older")
+    hosts.type("backup", host=first)
+    for _ in range(3):
+        for host in THREE:
+            hosts.type("run", "--once", host=host)
+        hosts.wait(minutes=2)
+    assert all("etcd went back" in story.status(host) for host in THREE)
+    assert keys_of_the_advised_state(story, "before.db") == 40
+
+    for host in THREE * 2:
+        hosts.wait(days=3)
+        story.write()
+        hosts.type("run", "--once", host=host)
+    assert keys_of_the_advised_state(story, "later.db") == 40
+
+
 def test_a_run_that_is_killed_before_it_holds_the_lost_changes_leaves_that_to_the_next(
     story: Story, tmp_path: Path
 ) -> None:

@@ -9,6 +9,7 @@ from datetime import datetime
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
+from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import Outcome
 from backstay.formats.deletion import MassDeletion
 from backstay.history.holds import HISTORY_BREAK, KeptBackup, OpenHold, hold_finding, warnings_among
@@ -99,7 +100,9 @@ def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datet
         if point.lineage != held.lineage or point.time > hold.time:
             continue
         continues = point.comparison is not None and point.comparison.outcome is Outcome.CONTINUES
-        if point.sequence > held.sequence and not continues:  # it may be from after the loss
+        # A host without the archive finds that etcd continues its own backup, also after the loss of later changes.
+        is_before_loss = continues and hold.break_kind is not BreakKind.CHANGES_LOST
+        if point.sequence > held.sequence and not is_before_loss:
             break
         points.append(point)
     archived = Timeline(repository, points).archive_end().time if points else None
