@@ -20,6 +20,7 @@ from backstay.formats.mvcc import KeyValue, Record, RevisionKey, encode_record
 from tests.support.commands.command_kinds import kinds_of
 from tests.support.incidents import doctor_units
 from tests.support.incidents.doctor_triggers import TRIGGERS
+from tests.support.incidents.screen_size import excess_of
 from tests.support.samples import golden
 
 pytestmark = pytest.mark.slow
@@ -268,8 +269,8 @@ def test_without_a_person_only_the_named_cause_is_repaired(host: Path, capsys: p
 def test_every_answer_fits_on_one_screen() -> None:
     for code, make in TRIGGERS.items():
         lines = as_text(make(), doctor_units.said(make()), None, verbose=False).splitlines()
-        assert len(lines) <= 15, code
-        assert all(len(line) <= 100 for line in lines if not line.startswith("NEXT")), code
+        assert len(lines) <= 20, code
+        assert not excess_of("\n".join(lines), members=1), code
         prose = [line for line in lines if "  " not in line[len("CAUSE: ") :]]  # a link has one line, however long
         assert not any(line.endswith(" ...") for line in prose), f"the advice for {code} is cut"
 

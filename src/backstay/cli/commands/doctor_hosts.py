@@ -16,7 +16,6 @@ from backstay.cli.output.diagnosis import (
     accepted_text,
     background_data,
     background_lines,
-    beside_sheet,
     findings_text,
     labelled,
     link_lines,
@@ -158,26 +157,25 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
     table = columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows)
     done = [f"{one.host}: {one.state or 'not changed'}: {one.proof}" for one in repairs if one.proof]
     remedy = "" if diagnosis.decision else _remedy_of_warning(diagnosis)
-    with beside_sheet(has_sheet):
-        answer = [line for text in done for line in labelled("DONE", text, 3)]
-        answer += _cause_lines(diagnosis, has_sheet=has_sheet)
-        advice = [
-            *labelled("WARN", _main_warning(diagnosis), 4),
-            *labelled("TO DO", remedy, 6),
-            *background_lines(diagnosis.background, has_sheet=has_sheet),
-            *labelled("TO DO", diagnosis.decision, 6),
-            *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 3),
-            *next_lines("" if remedy and suggests(command, "explain") else command, sheet),
-        ]
-        screen = with_sheet(answer, sheet if has_sheet else FactSheet(), advice, verbose=verbose, taken=len(rows) + 2)
+    answer = [line for text in done for line in labelled("DONE", text, 4)]
+    answer += _cause_lines(diagnosis, has_sheet=has_sheet)
+    advice = [
+        *labelled("WARN", _main_warning(diagnosis), 6),
+        *labelled("TO DO", remedy, 8),
+        *background_lines(diagnosis.background, has_sheet=has_sheet),
+        *labelled("TO DO", diagnosis.decision, 8),
+        *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 4),
+        *next_lines("" if remedy and suggests(command, "explain") else command, sheet),
+    ]
+    screen = with_sheet(answer, sheet if has_sheet else FactSheet(), advice, verbose=verbose, taken=len(rows) + 2)
     return "\n\n".join([*details, table, screen])
 
 
 def _cause_lines(diagnosis: ClusterDiagnosis, *, has_sheet: bool) -> Iterator[str]:
     if diagnosis.cause == UNKNOWN:
-        yield from unknown_lines(diagnosis.sentence.replace("unknown (", "", 1).removesuffix(")"), 6)
+        yield from unknown_lines(diagnosis.sentence.replace("unknown (", "", 1).removesuffix(")"), 8)
         return
-    yield from labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.sentence, 6)
+    yield from labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.sentence, 8)
     if diagnosis.cause != NONE and not has_sheet:
         yield from link_lines(diagnosis.links, diagnosis.sentence)
 

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from contextlib import contextmanager
-from contextvars import ContextVar
 from dataclasses import replace
 
 from backstay.cli.context import Call
@@ -31,16 +29,14 @@ from backstay.errors.unknown import known
 from backstay.history.events import Event, find_events
 from backstay.text.plural import counted
 
-COLUMNS = 100
-SHEET_COLUMNS = 80
+COLUMNS = 80
 LISTED_STEPS = 20
 
 _INDENT = " " * len("CAUSE: ")
 _MOST_LINKS = 6
-_MOST_TASK_LINES = 10
+_MOST_TASK_LINES = 13
 _SCREEN_OF_ONE = 30
 _SCREEN_OF_SEVERAL = 40
-_columns: ContextVar[int] = ContextVar("columns", default=COLUMNS)
 _LINK_NAMES = {
     Link.KUBECTL: "kubectl",
     Link.API_SERVER: "API server",
@@ -58,13 +54,12 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
         sheet, diagnosis.fault, cause=diagnosis.cause, decision=diagnosis.decision, next_command=diagnosis.next_command
     )
     warning = main_warning(diagnosis.findings) if diagnosis.cause == NONE else None
-    with beside_sheet(has_sheet):
-        answer = [
-            *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
-            *_cause_lines(diagnosis, 4 if outcome is None else 3, has_sheet=has_sheet),
-        ]
-        advice = _advice_lines(facts, diagnosis, warning, prevention, has_sheet=has_sheet, verbose=verbose)
-        screen = with_sheet(answer, sheet if has_sheet else FactSheet(), advice, verbose=verbose)
+    answer = [
+        *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 3),
+        *_cause_lines(diagnosis, 6 if outcome is None else 4, has_sheet=has_sheet),
+    ]
+    advice = _advice_lines(facts, diagnosis, warning, prevention, has_sheet=has_sheet, verbose=verbose)
+    screen = with_sheet(answer, sheet if has_sheet else FactSheet(), advice, verbose=verbose)
     places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
     accepted = accepted_text(facts.accepted_codes, diagnosis.accepted, diagnosis.findings)
     details = (places, findings_text(diagnosis.findings, diagnosis.explains), accepted) if verbose else ()
@@ -103,11 +98,11 @@ def _advice_lines(
         remedy = warning.remedy
         command = NO_COMMAND if command.runs("explain") else command  # it would only repeat the remedy
     return [
-        *labelled("WARN", warned, 4),
-        *labelled("TO DO", remedy, 8),
+        *labelled("WARN", warned, 6),
+        *labelled("TO DO", remedy, 11),
         *background_lines(diagnosis.background, has_sheet=has_sheet),
-        *labelled("ALSO", "" if verbose else _other_findings(diagnosis, diagnosis.proof or warning), 2),
-        *labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
+        *labelled("ALSO", "" if verbose else _other_findings(diagnosis, diagnosis.proof or warning), 3),
+        *labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 3),
         *labelled("TO DO" if diagnosis.decision else "NOTE", task, _MOST_TASK_LINES),
         *next_lines(command, diagnosis.sheet),
     ]
@@ -118,14 +113,9 @@ def next_lines(command: str, sheet: FactSheet) -> list[str]:
     return [] if not command or (reads_log(command) and quotes_logs(sheet)) else [f"NEXT:  {command}"]
 
 
-@contextmanager
-def beside_sheet(has_sheet: bool) -> Iterator[None]:
-    """In this block, an answer with a sheet has the width of the sheet, also in a file."""
-    token = _columns.set(SHEET_COLUMNS if has_sheet else COLUMNS)
-    try:
-        yield
-    finally:
-        _columns.reset(token)
+def _columns() -> int:
+    """The width of the answer. It is the same in a pipe, because people paste it into bug reports."""
+    return min(width() or COLUMNS, COLUMNS)
 
 
 def with_sheet(above: Sequence[str], sheet: FactSheet, below: Sequence[str], *, verbose: bool, taken: int = 0) -> str:
@@ -134,7 +124,7 @@ def with_sheet(above: Sequence[str], sheet: FactSheet, below: Sequence[str], *, 
         return "\n".join((*above, *below))
     screen_lines = _SCREEN_OF_ONE if len(sheet.members) == 1 else _SCREEN_OF_SEVERAL
     room = screen_lines - taken - len(above) - len(below) - 2
-    lines = sheet_lines(sheet, min(width() or SHEET_COLUMNS, COLUMNS), None if verbose else room)
+    lines = sheet_lines(sheet, _columns(), None if verbose else room)
     return "\n\n".join("\n".join(part) for part in (above, lines, below) if part)
 
 
@@ -150,7 +140,7 @@ def link_lines(links: Sequence[LinkState], said: str) -> Iterator[str]:
         return
     names = [" on ".join(filter(None, (_LINK_NAMES[one.link], ", ".join(one.hosts)))) for one in broken]
     name_width = max(map(len, names), default=0)
-    room = min(width() or COLUMNS, COLUMNS)
+    room = _columns()
     for name, one in zip(names, broken, strict=True):
         line = printable(from_here(f"{_INDENT}{name:<{name_width}}  {one.fact}"))
         yield line if len(line) <= room else f"{line[: room - 4]} ..."
@@ -203,12 +193,12 @@ def warning_text(warning: Finding) -> str:
 
 def background_lines(background: Background, *, has_sheet: bool) -> Iterator[str]:
     """The symptoms and the past. A sheet also has the changed files, and what could not be read."""
-    yield from labelled("SEEN", background.seen, 3)
-    yield from labelled("PAST", "; ".join(background.recent), 3)
+    yield from labelled("SEEN", background.seen, 4)
+    yield from labelled("PAST", "; ".join(background.recent), 4)
     if background.changed and not has_sheet:
-        yield from labelled("FILES", f"changed since etcd started: {background.changed}", 2)
+        yield from labelled("FILES", f"changed since etcd started: {background.changed}", 3)
     if background.unread and not has_sheet:
-        yield from labelled("NOTE", f"doctor could not read {', nor '.join(background.unread)}", 2)
+        yield from labelled("NOTE", f"doctor could not read {', nor '.join(background.unread)}", 3)
 
 
 def background_data(background: Background) -> dict[str, Plain]:
@@ -225,7 +215,7 @@ def background_data(background: Background) -> dict[str, Plain]:
 
 def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
     """The steps of a repair and their diff, so that a person can check them, or make the changes by hand."""
-    lines = [] if is_undo or diagnosis.repair is None else list(labelled("CAUSE", diagnosis.sentence, 4))
+    lines = [] if is_undo or diagnosis.repair is None else list(labelled("CAUSE", diagnosis.sentence, 6))
     lines.append(f"Plan: take back these steps of `{repair.title}`" if is_undo else f"Plan: {repair.title}")
     for number, step in enumerate(repair.steps[:LISTED_STEPS], start=1):
         lines.append(f"  {number}. {step}{'' if step.can_be_undone else ' (cannot be undone)'}")
@@ -286,7 +276,7 @@ def _steps(repair: Repair) -> list[Plain]:
 
 def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
     """The lines of one part of the answer; none for an empty `text`."""
-    room = min(width() or _columns.get(), COLUMNS) - len(_INDENT)
+    room = _columns() - len(_INDENT)
     lines = wrapped(printable(from_here(text)), room) if text else []
     if len(lines) > most_lines and room + len(_INDENT) == COLUMNS:
         lines[most_lines - 1 :] = [f"{lines[most_lines - 1][: room - 4]} ..."]
