@@ -13,6 +13,7 @@ from tests.outages import fork_server
 from tests.outages.cases import CASES, draw
 from tests.outages.cluster import Run
 from tests.outages.play import play
+from tests.outages.sheets import read_sheets
 
 
 def main() -> int:
@@ -21,6 +22,11 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=4, help="how many cases run at once; a case mostly waits")
     parser.add_argument(
         "--screens", type=Path, default=Path("build/outages"), help="gets a file with each case's screens"
+    )
+    parser.add_argument(
+        "--sheets",
+        action="store_true",
+        help="stop at the first screen, and check its facts without the rules for causes",
     )
     options = parser.parse_args()
     numbers = [number for text in options.cases for number in _numbers_in(text)]
@@ -31,7 +37,8 @@ def main() -> int:
         fork_server.serving() as commands,
         ProcessPoolExecutor(options.jobs) as pool,
     ):
-        playing = [pool.submit(_play, number, Run(Path(templates), commands), options.screens) for number in numbers]
+        run = Run(Path(templates), commands)
+        playing = [pool.submit(_play, number, run, options.screens, only_sheets=options.sheets) for number in numbers]
         for future in as_completed(playing):
             line, has_passed = future.result()
             passed += has_passed
@@ -46,10 +53,10 @@ def _numbers_in(text: str) -> range:
     return range(int(first), int(last or first) + 1)
 
 
-def _play(number: int, run: Run, screens: Path) -> tuple[str, bool]:
+def _play(number: int, run: Run, screens: Path, *, only_sheets: bool) -> tuple[str, bool]:
     case, file = draw(number), screens / f"{number:03}.txt"
     try:
-        result = play(case, run)
+        result = read_sheets(case, run) if only_sheets else play(case, run)
     except Exception as problem:
         file.write_text(traceback.format_exc())
         return f"{case} | BROKEN: {problem!r}", False

@@ -437,7 +437,7 @@ FACTS = {
     "member-removed": r"removed|lists only",
     "half-joined": r"no manifest",
     "data-emptied": r"no database|no key|already been bootstrapped|tocommit|last backup has revision|cluster \w{6}",
-    "database-damaged": r"invalid database|meta page",
+    "database-damaged": r"invalid database|meta page|magic is 0xffffffff",
     "log-damaged": r"WAL|wal:|log-damaged",
     "unit-stopped": r"etcd\S* is inactive",
     "unit-masked": r"is masked",

@@ -23,9 +23,12 @@ from typing import Any, NoReturn
 from backstay.__main__ import main
 from backstay.cli.context import Call
 from tests.game_day.fork_server import load_modules
+from tests.support.incidents.without_causes import without_causes
 
 SOCKETS, SHOWN = "/opt/commands", "shown.json"
 """The directory in which a machine has the socket, and the file in its /opt/site that gets the JSON."""
+WITHOUT_CAUSES = "--without-causes"
+"""This word in a command line switches the rules for causes off, on that machine."""
 CLIENT = f"""\
 #!{os.path.realpath(sys.executable)} -IS
 import _socket, os, sys
@@ -97,8 +100,10 @@ def _run(request: str) -> NoReturn:
     os.chdir(directory)
     os.environ.clear()
     os.environ.update(variable.split("=", 1) for variable in variables)
-    sys.argv = words.split("\0")
-    main()
+    typed = words.split("\0")
+    sys.argv = [word for word in typed if word != WITHOUT_CAUSES]
+    with without_causes() if WITHOUT_CAUSES in typed else contextlib.nullcontext():
+        main()
 
 
 def _also_saving(show: Callable[..., None]) -> Callable[..., None]:
