@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 from tests.support.kubernetes import cluster_dns
@@ -135,12 +136,12 @@ def assert_three_equal_voters(host: Host, ledger: Ledger) -> None:
     assert (statefulset["spec"]["replicas"], statefulset["metadata"].get("annotations")) == (3, None)
 
 
-def install(host: Host, ledger: Ledger) -> None:
+def install(host: Host, ledger: Ledger, shop: str = SHOP) -> None:
     host.guest.write("cluster_dns.py", Path(cluster_dns.__file__).read_text())
     host.check(NETWORK)
     host.check(f"install -d -o 1001 -g 1001 /volumes/{{{','.join(CLAIMS)}}}")
     host.guest.write(
-        "shop.yaml", "".join(VOLUME.format(claim=claim, mode=mode) for claim, mode in CLAIMS.items()) + SHOP
+        "shop.yaml", "".join(VOLUME.format(claim=claim, mode=mode) for claim, mode in CLAIMS.items()) + shop
     )
     host.check("kubectl create -n shop --validate=false -f shop.yaml")
     ledger.write("first")
@@ -208,3 +209,32 @@ def test_a_statefulset_is_backed_up_and_one_command_ends_each_accident(boot: Boo
     for chapter in (install, scheduled_backup, full_quota, removed_member, damaged_databases, all_data_lost):
         chapter(host, ledger)
         assert_three_equal_voters(host, ledger)
+
+
+def test_a_member_on_an_empty_dir_is_replaced_by_the_printed_command(boot: Boot) -> None:
+    (host,) = boot("control-plane", is_busy=True)
+    host.until_ready()
+    host.import_backstay()
+    host.check("mkdir -p .kube; cp $KUBECONFIG .kube/config")
+    ledger = ledger_of(host)
+    without_claims = re.sub(r"  volumeClaimTemplates:\n.*\n.*\n", "", SHOP)
+    install(host, ledger, without_claims.replace("volumes: [", "volumes: [{name: data, emptyDir: {}}, "))
+    assert_three_equal_voters(host, ledger)
+    spec = "kubectl get -n shop statefulset/etcd -o 'jsonpath={.spec}'"
+    uids = "kubectl get -n shop pod etcd-0 etcd-2 -o 'jsonpath={..metadata.uid} {..restartCount}'"
+    before = host.check(f"{spec}; {uids}")
+
+    host.check("kubectl delete -n shop pod etcd-1")
+    host.until("grep 'already been bootstrapped' /var/log/pods/shop_etcd-1_*/etcd/*", 300)
+    host.until("kubectl get -n shop pod etcd-1 | grep CrashLoopBackOff", 300)
+    ledger.write("without-one")
+    diagnosis = host.backstay(f"{DOCTOR} --image {image_name()}", status=(4,))
+    roles = {cell["member"]: cell["text"] for cell in diagnosis["sheet"] if cell["row"] == "etcd"}
+    assert {roles["etcd-0"], roles["etcd-2"]} == {"leader", "follower"}, "the proxy of the API server has the metrics"
+    host.check(f"{diagnosis['next_command']} --yes")
+
+    assert_three_equal_voters(host, ledger)
+    assert ledger.lost() == set()
+    host.check("kubectl rollout status -n shop statefulset/etcd --timeout 2m")
+    assert host.check(f"{spec}; {uids}") == before
+    assert_three_equal_voters(host, ledger)

@@ -13,7 +13,7 @@ from backstay.errors.known_values import Shell, typed_in
 from backstay.remote import deployment, diagnosis, links, lock, repairs
 from backstay.remote.recovery import encryption_keys, inspection, journal, pki, preview, steps, tunnels
 from backstay.remote.session import Session, serve
-from backstay.remote.statefulset import selinux, volume
+from backstay.remote.statefulset import member_calls, selinux, volume
 from backstay.resolve.clusters import host_root
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.runtime.sudo_path import programs_hidden_from_sudo
@@ -22,6 +22,7 @@ FUNCTIONS = (
     *(diagnosis.has_setup, diagnosis.examine_host, status_hosts.read_status),
     *(repairs.plan_repair, repairs.make_repair),
     *(volume.enter_pod, volume.append_to_upload, selinux.read_label),
+    *(member_calls.ask_pod, member_calls.renew_member, member_calls.promote_member),
     deployment.read_setup,
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
     *(lock.lock_host, lock.announce),

@@ -73,7 +73,7 @@ class Membership:
         self,
         peer_urls: tuple[str, ...],
         name: str,
-        look: Callable[[], None] = lambda: None,
+        look: Callable[[], object] = lambda: None,
         has_copied: Callable[[], object] = lambda: None,
     ) -> None:
         """Make the learner at `peer_urls` a voter.

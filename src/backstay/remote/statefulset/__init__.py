@@ -9,11 +9,14 @@ On the administrator's machine:
     pod_control   stops and starts single pods
     interference  what would undo a recovery
     start_script  warns of Bitnami's newest start script
+    replacement   replaces a member whose data has ended with its pod
+    join_template makes the one pod that joins
     driver        what a recovery of pods adds to one of hosts
     diagnosis     one cause, and advice that fits pods
     pod_status    the diagnosis if no Job can run
     replicas      the diagnosis if members lack a pod
 In each Job:
     lifetime      ends the Job with its session
+    member_calls  asks its member, and changes the members
     volume        finds etcd's settings, and receives a file
 """

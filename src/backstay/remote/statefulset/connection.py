@@ -123,10 +123,13 @@ def open_statefulset(target: Target, environment: Mapping[str, str]) -> Iterator
 
 
 @contextmanager
-def connect(target: Target, statefulset: StatefulSet, caller: Caller, *, is_recovery: bool) -> Iterator[Volumes]:
+def connect(
+    target: Target, statefulset: StatefulSet, caller: Caller, *, is_recovery: bool, needs_volumes: bool = True
+) -> Iterator[Volumes]:
     """The Jobs last as long as the `with` block.
 
     For a recovery, it raises `USAGE` and `LAYOUT_UNSUPPORTED`. Otherwise each pod that no Job can examine is only unreachable.
+    Without `needs_volumes`, the Jobs only talk to the members.
     """
     try:
         cronjob = find_cronjob(statefulset)
@@ -138,7 +141,9 @@ def connect(target: Target, statefulset: StatefulSet, caller: Caller, *, is_reco
     has_sidecars = version_numbers(text(statefulset.api.get("/version"), "gitVersion")) >= _SIDECARS_SINCE
     job = JobOptions(image=image, cronjob=cronjob, lends_etcd=is_recovery and has_sidecars)
     with ExitStack() as cleanup:
-        yield _Connector(target, statefulset, job, caller, cleanup, is_recovery=is_recovery).connect()
+        yield _Connector(
+            target, statefulset, job, caller, cleanup, is_recovery=is_recovery, needs_volumes=needs_volumes
+        ).connect()
 
 
 class _Connector:
@@ -151,8 +156,9 @@ class _Connector:
         cleanup: ExitStack,
         *,
         is_recovery: bool,
+        needs_volumes: bool,
     ) -> None:
-        self._is_recovery = is_recovery
+        self._is_recovery, self._needs_volumes = is_recovery, needs_volumes
         self._target, self._set, self._job, self._caller, self._cleanup = target, statefulset, job, caller, cleanup
         self._control = PodControl(statefulset, job.image, caller.clock)
         self._pods = {name: statefulset.pod(name) for name in statefulset.pod_names}
@@ -161,7 +167,8 @@ class _Connector:
     def connect(self) -> Volumes:
         self._caller.show_phase("starting a Job for each volume")
         names = self._set.pod_names
-        unread = () if any(map(self._can_mount_backups, names)) else tuple(self._backups_claims)
+        lacks_no_backups = not self._needs_volumes or any(map(self._can_mount_backups, names))
+        unread = () if lacks_no_backups else tuple(self._backups_claims)
         for claim in unread:  # now, because without these backups there may be no plan
             self._caller.warn(
                 f"the backups in the claim {claim} cannot be read: it is not ReadWriteMany. {_USE_A_FILE}"
@@ -334,5 +341,6 @@ class _Connector:
             words=words_of(etcd),
             volumes=tuple(mount["mountPath"] for mount in mounts if mount["name"] in claims),
             host_paths=tuple(mount["mountPath"] for mount in mounts if mount["name"] in host_paths),
+            needs_volume=self._needs_volumes,
             aliases=tuple(url for url in endpoints if Endpoint.parse(url).host.partition(".")[0] not in others),
         )

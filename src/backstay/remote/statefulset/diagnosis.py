@@ -86,7 +86,7 @@ def diagnose_statefulset(
 
 def _diagnose_without_jobs(volumes: Volumes, skipped: tuple[str, ...], now: float) -> ClusterDiagnosis:
     found = [_with_log(row_from_status(pod, volumes, now), volumes) for pod in volumes.hosts.names]
-    rows = [with_lost_data(row, found, volumes) for row in _with_pod_facts(found, volumes, now)]
+    rows = with_lost_data(_with_pod_facts(found, volumes, now), volumes)
     return with_stalls(conclude_from_status(rows), partial(_look_at_pod, volumes), skipped)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from backstay import errors
 from backstay.host.member.interface import Obstacle
@@ -25,10 +25,22 @@ def refuse_interference(volumes: Volumes, plan: ClusterPlan, *, is_paused: bool)
     dangers = [*_deleting_hook(volumes.statefulset), *(_dangers(volumes) if scales else ())]
     controllers = [] if is_paused else list(_controllers(volumes.statefulset, scales=scales))
     controllers += _doubts(volumes.statefulset, plan) if scales and not is_paused else ()
+    _refuse(volumes.statefulset, dangers, controllers)
+
+
+def refuse_template_managers(statefulset: StatefulSet, *, is_paused: bool) -> None:
+    """Raise `START_PREVENTED` if something may put the updateStrategy back while the template is edited."""
+    controllers = list(_controllers(statefulset, scales=False))
+    if tool := gitops_tool(statefulset.manifest):
+        controllers.append(Obstacle(why=f"{tool} may start a rolling update", remedy=_HOW_TO_PAUSE[tool]))
+    _refuse(statefulset, [], [] if is_paused else controllers)
+
+
+def _refuse(statefulset: StatefulSet, dangers: Sequence[Obstacle], controllers: Sequence[Obstacle]) -> None:
     if obstacles := [*dangers, *controllers]:
         again = "run the same command with --skip-preflight" if controllers else "run the same command again"
         raise errors.START_PREVENTED.error(
-            f"something would interfere with the recovery of {volumes.statefulset}, so nothing was changed",
+            f"something would interfere with the recovery of {statefulset}, so nothing was changed",
             why="; ".join(obstacle.why for obstacle in obstacles),
             next_step=f"{'; '.join(obstacle.remedy for obstacle in obstacles)}; then {again}",
         )

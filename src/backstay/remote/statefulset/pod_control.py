@@ -41,10 +41,24 @@ class PodControl:
 
     def require_permissions(self) -> None:
         """Try each kind of change as a dry run. Raises `API_FORBIDDEN`."""
-        name = self._set.pod_names[0]
         self._set.scale(0, is_dry_run=True)
+        self.require_permissions_for(self._set.pod_names[0])
+
+    def require_permissions_for(self, name: str) -> None:
+        """Try the changes of one pod as dry runs. Raises `API_FORBIDDEN`."""
         self._change("PATCH", name + DRY_RUN, self._parking)
         self._change("DELETE", name, {"dryRun": ["All"]})
+
+    def recreate(self, name: str) -> None:
+        """Delete the pod, and wait until the controller has created another. Raises `COMPONENT_STUCK`."""
+        old = self._set.pod(name)
+        if old is not None:
+            self._delete(old)
+        for _ in poll(self._clock, timeout=self._stop_seconds, interval=POLL_SECONDS):
+            if text(self._set.pod(name), "metadata", "uid") not in ("", text(old, "metadata", "uid")):
+                return
+        look = suggest(READ_ONLY, "kubectl -n {} get events", self._set.namespace)
+        raise errors.COMPONENT_STUCK.error(f"Kubernetes has created no new pod {name}", next_step=f"`{look}` shows why")
 
     def stop_all(self) -> None:
         """Scale to zero, and wait until all pods are gone. Raises `COMPONENT_STUCK`."""

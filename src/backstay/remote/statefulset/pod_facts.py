@@ -50,9 +50,13 @@ def pod_cells(statefulset: StatefulSet, name: str, member: Vitals | None, now: f
 def data_cell(statefulset: StatefulSet, name: str) -> list[Cell]:
     """Where the template puts the data."""
     draft = CellDraft()
-    place = place_of_data(statefulset, name)
-    draft.add(place, is_unusual=place in (EMPTY_DIR, IN_CONTAINER))
+    draft.add(place_of_data(statefulset, name), is_unusual=ends_with_pod(statefulset, name))
     return draft.cells(Row.DATA, name)
+
+
+def ends_with_pod(statefulset: StatefulSet, name: str) -> bool:
+    """Whether the template gives the data no place that outlasts the pod."""
+    return place_of_data(statefulset, name) in (EMPTY_DIR, IN_CONTAINER)
 
 
 def place_of_data(statefulset: StatefulSet, name: str) -> str:

@@ -2,26 +2,24 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 
 from backstay import errors
 from backstay.doctor.chain import Fault, Link, Role
-from backstay.doctor.subjects import disk, members, process
+from backstay.doctor.subjects import disk, installation, members, process
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import READ_ONLY, advice, suggest
+from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, suggest
 from backstay.host.logs import parse_log
 from backstay.kube.safe_access import has_condition, mapping, text
 from backstay.remote.diagnosis import DOWN, ClusterDiagnosis, HostDiagnosis
 from backstay.remote.statefulset.connection import Volumes
-from backstay.remote.statefulset.pod_facts import EMPTY_DIR, IN_CONTAINER, place_of_data
+from backstay.remote.statefulset.join_template import pod_in_replacement
+from backstay.remote.statefulset.pod_facts import place_of_data
 from backstay.remote.statefulset.pod_log import log_lines
+from backstay.remote.statefulset.replacement import pod_to_replace, pods_without_data
 from backstay.remote.statefulset.workload import is_on_lost_node
-
-_WITHOUT_DATA = re.compile("has already been bootstrapped|tocommit.* is out of range")
-"""The words of an etcd that its cluster knows, but that has no log."""
 
 
 def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
@@ -55,26 +53,46 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
     )
 
 
-def with_lost_data(row: HostDiagnosis, rows: Sequence[HostDiagnosis], volumes: Volumes) -> HostDiagnosis:
-    """The row of a pod whose data has ended with its predecessor, beside a majority that is ready.
-
-    A change of the template would replace the other pods too, and so lose all data.
-    """
+def with_lost_data(rows: Sequence[HostDiagnosis], volumes: Volumes) -> list[HostDiagnosis]:
+    """Name the pods whose data has ended with their predecessors, beside a majority that is ready."""
     statefulset = volumes.statefulset
-    place = place_of_data(statefulset, row.host)
-    ready = [other.host for other in rows if other.severity is not Severity.ERROR]
-    has_no_data = any(_WITHOUT_DATA.search(cell.text) for cell in row.sheet.cells)
-    if row.state != DOWN or place not in (EMPTY_DIR, IN_CONTAINER) or not has_no_data or 2 * len(ready) <= len(rows):
-        return row
-    where = (statefulset.namespace, ready[0], statefulset.container["name"], volumes.target.cluster_options)
+    lost, replaceable = pods_without_data(statefulset), pod_to_replace(statefulset)
+    ready = [row.host for row in rows if row.severity is not Severity.ERROR and row.host not in lost]
+
+    def advised(row: HostDiagnosis) -> HostDiagnosis:
+        if row.host == replaceable == pod_in_replacement(statefulset):
+            sentence = "the replacement of this member is not finished"
+            row = replace(row, cause=installation.recovery_open.cause, sentence=sentence, severity=Severity.ERROR)
+            return _with_recover(row, volumes, Command(" --resume"))
+        if row.host not in lost or 2 * len(ready) <= len(rows):
+            return row
+        sentence = f"this member has lost its data; that lies {place_of_data(statefulset, row.host)}"
+        row = replace(row, state=DOWN, cause=members.no_data.cause, sentence=sentence, severity=Severity.ERROR)
+        if row.host == replaceable:
+            return _with_recover(row, volumes, NO_COMMAND)
+        return _with_steps_by_hand(row, volumes, ready[0])
+
+    return list(map(advised, rows))
+
+
+def _with_recover(row: HostDiagnosis, volumes: Volumes, option: Command) -> HostDiagnosis:
+    task = "restart no other pod. The next command replaces only this member"
+    if not volumes.target.image and volumes.cronjob is None:
+        task += "; add --image with the image of backstay"
+    command = suggest(OWN, "backstay recover {}{}", volumes.target.option, option)
+    return replace(row, decision=task, next_command=command)
+
+
+def _with_steps_by_hand(row: HostDiagnosis, volumes: Volumes, ready: str) -> HostDiagnosis:
+    """A change of the template alone would replace the other pods too, and so lose all data."""
+    statefulset = volumes.statefulset
+    where = (statefulset.namespace, ready, statefulset.container["name"], volumes.target.cluster_options)
     return replace(
         row,
-        cause=members.no_data.cause,
-        sentence=f"this member has lost its data; that lies {place}",
         decision=advice(
             "restart no other pod, and save a snapshot. Then replace this member: set the updateStrategy OnDelete and "
             "--initial-cluster-state=existing, run etcdctl's member remove and member add in {}, and delete only the pod {}",
-            ready[0],
+            ready,
             row.host,
         ),
         next_command=suggest(READ_ONLY, "kubectl -n {} exec {} -c {}{} -- etcdctl member list", *where),

@@ -47,6 +47,7 @@ class PodDescription:
     words: tuple[str, ...]
     volumes: tuple[str, ...]
     host_paths: tuple[str, ...]
+    needs_volume: bool
     aliases: tuple[str, ...]
 
 
@@ -76,10 +77,12 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
     found = discover(host.root)
     if (etcd := found.chosen) is None or etcd.data_dir is None or not etcd.name:
         raise _unsupported("; ".join(found.reasons[1:]) or "a script computes the name of the member")
-    volume = _volume_of(etcd, "data-dir", pod)
-    if etcd.wal_dir is not None:
-        _volume_of(etcd, "wal-dir", pod)
-    session.host = PodHost(host.root, volume, session.request)
+    volume = ""
+    if pod.needs_volume:
+        volume = _volume_of(etcd, "data-dir", pod)
+        if etcd.wal_dir is not None:
+            _volume_of(etcd, "wal-dir", pod)
+        session.host = PodHost(host.root, volume, session.request)
     password = _root_password(session, flags)
     lacks_etcdctl_user = bool(password) and "ETCDCTL_USER" not in session.environment
     session.environment = _with_credentials(session, etcd, password)

@@ -18,6 +18,7 @@ from backstay.kube.values import JsonObject
 REPLICAS = "backstay/replicas"
 """While a recovery has scaled the StatefulSet down, this annotation has the original number."""
 POD_NAME = "statefulset.kubernetes.io/pod-name"
+REVISION = "controller-revision-hash"
 DRY_RUN = "?dryRun=All"
 
 _REFERENCE = re.compile(r"([a-z0-9][a-z0-9-]*)/([a-z0-9][a-z0-9.-]*)")
@@ -146,7 +147,7 @@ class StatefulSet:
         labels = mapping(template, "metadata", "labels") | {
             POD_NAME: name,
             "apps.kubernetes.io/pod-index": name.rpartition("-")[2],
-            "controller-revision-hash": text(self.manifest, "status", "updateRevision"),
+            REVISION: text(self.manifest, "status", "updateRevision"),
         }
         uid = text(self.manifest, "metadata", "uid")
         owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": self.name, "uid": uid, "controller": True}

@@ -12,6 +12,7 @@ from typing import Any
 from backstay import errors
 from backstay.backups.deploy.environment import storage_variables
 from backstay.cli.commands.recover import host_reports as texts
+from backstay.cli.commands.recover.lost_pod import replace_member
 from backstay.cli.commands.recover.prompts import (
     ask_for_name,
     ask_for_source,
@@ -45,6 +46,7 @@ from backstay.remote.recovery.planner import Planner
 from backstay.remote.recovery.request import Request
 from backstay.remote.statefulset.connection import Target, connect, open_statefulset
 from backstay.remote.statefulset.driver import StatefulSetDriver
+from backstay.remote.statefulset.replacement import pod_to_replace
 from backstay.resolve.identities import given_identities
 from backstay.sources.open import LIVE
 from backstay.telemetry import Progress
@@ -65,6 +67,23 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
         raise errors.USAGE.error(
             f"--from live cannot be used with {way}", next_step="save a snapshot, and name that file"
         )
+    if isinstance(where, Target) and not (wanted.text or wanted.at or options.answers.gone):
+        with open_statefulset(where, call.environment) as statefulset:
+            if statefulset.replicas and (pod := pod_to_replace(statefulset)):
+                _refuse_rollback_of_replacement(options)
+                login = _request_of(call, options).login
+                return replace_member(call, where, statefulset, pod, login, is_paused=options.skip_preflight)
+    return _recover(call, where, options, wanted)
+
+
+def _refuse_rollback_of_replacement(options: RecoverRequest) -> None:
+    if isinstance(options.mode, Rollback):
+        raise errors.USAGE.error(
+            "a member whose data has ended with its pod has nothing to roll back to", next_step="leave out --rollback"
+        )
+
+
+def _recover(call: Call, where: str | Target, options: RecoverRequest, wanted: SourceOptions) -> int:
     with call.progress() as progress, _connected(call, where, options, progress) as (hosts, request, driver):
         driver.take_over()
         doctor = suggest(OWN, "backstay doctor {}", hosts.option)

@@ -1,0 +1,178 @@
+"""Lets the controller create one pod whose etcd joins the cluster, and keeps it from replacing any other pod.
+
+The settings of a pod cannot be changed, so the template gets `--initial-cluster-state=existing` for a moment. A rolling update
+would then delete all pods, with their data. Two rules prevent that, wherever the command is interrupted:
+
+* The request that edits the template also sets the updateStrategy OnDelete.
+* The old updateStrategy comes back only if each pod has the revision of the template.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable
+
+from backstay import errors
+from backstay.kube.api_server.client import MERGE_PATCH
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import JsonObject
+from backstay.remote.statefulset.pod_control import POD_SECONDS, POLL_SECONDS
+from backstay.remote.statefulset.workload import DRY_RUN, REVISION, StatefulSet, words_of
+from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
+
+REPLACING = "backstay/replacing"
+"""While a member is replaced, this annotation names its pod, and has what must be put back."""
+
+_FLAG, _VARIABLE = "initial-cluster-state", "ETCD_INITIAL_CLUSTER_STATE"
+_FLAG_WITH_VALUE = re.compile(rf"""(-{_FLAG}[=\s\0]+["']?)(?:new|existing)\b""")
+_FIELDS = ("command", "args", "env")
+_ON_DELETE = {"type": "OnDelete", "rollingUpdate": None}
+_CONFLICT = 409
+
+
+def joining(container: JsonObject) -> JsonObject | None:
+    """`container` with the state `existing`; None if a script or a file sets the state. Pure."""
+    line = "\0".join(words_of(container))
+    variables = [one for one in mappings(container, "env") if one["name"] != _VARIABLE]
+    if "-config-file" in line or _VARIABLE in line or any(one["name"] == "ETCD_CONFIG_FILE" for one in variables):
+        return None
+    if _FLAG not in line:
+        return container | {"env": [*variables, {"name": _VARIABLE, "value": "existing"}]}
+    edited, count = _FLAG_WITH_VALUE.subn(r"\1existing", line)
+    if count != line.count(_FLAG):
+        return None
+    words, split = edited.split("\0"), len(container.get("command", ()))
+    parts = {"command": words[:split], "args": words[split:]}
+    return container | {field: part for field, part in parts.items() if part}
+
+
+def pod_in_replacement(statefulset: StatefulSet) -> str:
+    """The pod whose replacement is not finished; empty if there is none."""
+    return text(_note_of(statefulset.manifest), "pod")
+
+
+class JoinTemplate:
+    """The changes of the StatefulSet for the replacement of `pod`. Each can be repeated. They raise `COMPONENT_STUCK`."""
+
+    def __init__(self, statefulset: StatefulSet, pod: str, clock: Clock) -> None:
+        self._set, self._pod, self._clock = statefulset, pod, clock
+        self._path = statefulset.path("statefulsets", statefulset.name, group="apps")
+
+    def require_permissions(self) -> None:
+        """Try the change as a dry run. Raises `API_FORBIDDEN`."""
+        self._set.send("PATCH", self._path + DRY_RUN, self._editing(self._set.manifest))
+
+    def hold(self) -> None:
+        """Stop rolling updates, and note that a replacement has begun. An interrupted one may have left its edit."""
+        self.revert()
+
+    def edit(self) -> None:
+        """Each pod that the controller creates from now on joins the cluster."""
+        self._change(self._editing)
+
+    def revert(self) -> None:
+        """Put the template back. The new pod counts as one of that template, so that no later update replaces it."""
+        manifest = self._observed()
+        revision = text(_note_of(manifest), "revision")
+        if revision and _revision_of(self._set.pod(self._pod)) == text(manifest, "status", "updateRevision"):
+            self._set.send("PATCH", self._set.path("pods", self._pod), {"metadata": {"labels": {REVISION: revision}}})
+        self._change(self._reverting)
+
+    def release(self) -> tuple[str, ...]:
+        """End the replacement. Returns the pods that a rolling update would delete; if there are any, OnDelete stays."""
+        strategy = _strategy_of(self._set.read())
+        manifest = self._change(self._releasing)
+        is_back = text(manifest, "spec", "updateStrategy", "type") == strategy["type"]
+        return () if is_back else self._outdated(manifest)
+
+    def _holding(self, manifest: JsonObject, **more: object) -> JsonObject:
+        note = _note_of(manifest) | {"pod": self._pod, "strategy": _strategy_of(manifest), **more}
+        return {"metadata": {"annotations": {REPLACING: json.dumps(note)}}, "spec": {"updateStrategy": _ON_DELETE}}
+
+    def _editing(self, manifest: JsonObject) -> JsonObject:
+        container = self._container_in(manifest)
+        edited = joining(container)
+        if edited is None:
+            raise errors.COMPONENT_STUCK.error(f"somebody has changed the template of {self._set} meanwhile")
+        if edited == container:
+            return self._holding(manifest)
+        revision = text(manifest, "status", "updateRevision")
+        patch = self._holding(manifest, settings=_settings_of(container), revision=revision)
+        return _with_container(patch, manifest, edited)
+
+    def _reverting(self, manifest: JsonObject) -> JsonObject:
+        patch = self._holding(manifest, settings=None, revision=None)
+        settings = _note_of(manifest).get("settings")
+        if settings is None:
+            return patch
+        container = self._container_in(manifest)
+        if _settings_of(container) != joining(settings):  # somebody has changed them since, and that stays
+            return patch
+        others = {field: value for field, value in container.items() if field not in _FIELDS}
+        return _with_container(patch, manifest, others | settings)
+
+    def _releasing(self, manifest: JsonObject) -> JsonObject:
+        spec = {} if self._outdated(manifest) else {"updateStrategy": _strategy_of(manifest)}
+        return {"metadata": {"annotations": {REPLACING: None}}, "spec": spec}
+
+    def _outdated(self, manifest: JsonObject) -> tuple[str, ...]:
+        wanted = text(manifest, "status", "updateRevision")
+        return tuple(name for name in self._set.pod_names if _revision_of(self._set.pod(name)) != wanted)
+
+    def _container_in(self, manifest: JsonObject) -> JsonObject:
+        return next(one for one in _containers_of(manifest) if one["name"] == self._set.container["name"])
+
+    def _change(self, patch_for: Callable[[JsonObject], JsonObject]) -> JsonObject:
+        """Send a patch, unless the object has changed since it was made. Returns the object once the controller has seen it."""
+        for _ in poll(self._clock, timeout=POD_SECONDS, interval=POLL_SECONDS):
+            manifest = self._observed()
+            patch = patch_for(manifest)
+            patch["metadata"]["resourceVersion"] = text(manifest, "metadata", "resourceVersion")
+            answer = self._set.api.call("PATCH", self._path, patch, content_type=MERGE_PATCH)
+            if answer.status != _CONFLICT:
+                self._set.api.require(answer, "PATCH", self._path)
+                return self._observed()
+        raise errors.COMPONENT_STUCK.error(f"something keeps changing {self._set}", next_step="pause what manages it")
+
+    def _observed(self) -> JsonObject:
+        """The object, as soon as its status belongs to its spec."""
+        for _ in poll(self._clock, timeout=POD_SECONDS, interval=POLL_SECONDS):
+            manifest = self._set.read()
+            if mapping(manifest, "status").get("observedGeneration") == manifest["metadata"].get("generation"):
+                return manifest
+        raise errors.COMPONENT_STUCK.error(
+            f"Kubernetes has not acted on the last change of {self._set}",
+            next_step="check that kube-controller-manager runs, then run the same command again",
+        )
+
+
+def _note_of(manifest: JsonObject) -> JsonObject:
+    try:
+        return mapping(json.loads(text(manifest, "metadata", "annotations", REPLACING)))
+    except ValueError:
+        return {}
+
+
+def _strategy_of(manifest: JsonObject) -> JsonObject:
+    """The updateStrategy from before the replacement."""
+    present = mapping(manifest, "spec", "updateStrategy") or {"type": "RollingUpdate"}
+    return mapping(_note_of(manifest), "strategy") or present
+
+
+def _revision_of(pod: JsonObject | None) -> str:
+    return text(pod, "metadata", "labels", REVISION)
+
+
+def _settings_of(container: JsonObject) -> JsonObject:
+    return {field: container[field] for field in _FIELDS if field in container}
+
+
+def _containers_of(manifest: JsonObject) -> list[JsonObject]:
+    return list(mappings(manifest, "spec", "template", "spec", "containers"))
+
+
+def _with_container(patch: JsonObject, manifest: JsonObject, container: JsonObject) -> JsonObject:
+    containers = [container if one["name"] == container["name"] else one for one in _containers_of(manifest)]
+    return patch | {"spec": patch["spec"] | {"template": {"spec": {"containers": containers}}}}

@@ -1,0 +1,171 @@
+"""Replaces one member whose data has ended with its pod, while all others serve.
+
+    hold rolling updates -> remove the member, add a learner -> new pod -> promote -> release
+
+The others have every acknowledged write, and none of them restarts. Until the new member serves, a repetition begins anew.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.cluster.membership import ANSWER_SECONDS
+from backstay.kube.safe_access import has_condition
+from backstay.recover.step_errors import add_last_error
+from backstay.remote.login import Login
+from backstay.remote.statefulset.connection import Volumes
+from backstay.remote.statefulset.interference import refuse_template_managers
+from backstay.remote.statefulset.join_template import JoinTemplate, joining, pod_in_replacement
+from backstay.remote.statefulset.member_calls import PodMember, ask_pod, promote_member, renew_member
+from backstay.remote.statefulset.pod_control import POLL_SECONDS
+from backstay.remote.statefulset.pod_facts import ends_with_pod
+from backstay.remote.statefulset.pod_log import log_lines
+from backstay.remote.statefulset.workload import StatefulSet
+from backstay.runtime.clock import Clock
+from backstay.runtime.wait import wait_until
+from backstay.text.values import MemberId
+from backstay.verdict.state import MemberState
+
+_WITHOUT_DATA = re.compile("has already been bootstrapped|tocommit.* is out of range")
+"""The words of an etcd that its cluster knows, but that has no log."""
+_FEWEST_MEMBERS = 3
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReplacementPlan:
+    """`others` are the pods that serve. If the new member `serves` already, only the StatefulSet is put back."""
+
+    statefulset: str
+    pod: str
+    member: str
+    peer_urls: tuple[str, ...]
+    old_id: MemberId | None
+    others: tuple[str, ...]
+    serves: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReplacementReport:
+    """If there are `outdated` pods, the updateStrategy has stayed OnDelete. `problem` is empty if all members serve."""
+
+    replaced: str
+    outdated: tuple[str, ...]
+    problem: str
+
+
+def pods_without_data(statefulset: StatefulSet) -> list[str]:
+    """The pods whose etcd says that it lacks the data which has ended with their predecessors."""
+
+    def lacks_data(name: str) -> bool:
+        if not ends_with_pod(statefulset, name) or has_condition(statefulset.pod(name) or {}, "Ready"):
+            return False
+        lines = log_lines(statefulset, name) + log_lines(statefulset, name, previous=True)
+        return any(map(_WITHOUT_DATA.search, lines))
+
+    return list(filter(lacks_data, statefulset.pod_names))
+
+
+def pod_to_replace(statefulset: StatefulSet) -> str:
+    """The pod that `Replacement` is for; empty if there is none. `doctor` advises `recover` exactly then."""
+    if len(statefulset.pod_names) < _FEWEST_MEMBERS:
+        return ""
+    if (begun := pod_in_replacement(statefulset)) in statefulset.pod_names:
+        return begun
+    lost = pods_without_data(statefulset)
+    return lost[0] if len(lost) == 1 and joining(statefulset.container) is not None else ""
+
+
+class Replacement:
+    """With `is_paused`, the user has paused whatever manages the StatefulSet."""
+
+    def __init__(self, volumes: Volumes, pod: str, login: Login, clock: Clock, *, is_paused: bool) -> None:
+        self._volumes, self._pod, self._login, self._clock, self._is_paused = volumes, pod, login, clock, is_paused
+        self._template = JoinTemplate(volumes.statefulset, pod, clock)
+
+    def plan(self) -> ReplacementPlan:
+        """Changes nothing. Raises `JOIN_REFUSED`, `START_PREVENTED`, `API_FORBIDDEN`, and the error of a Job that cannot run."""
+        for problem in self._volumes.hosts.unreachable.values():
+            raise problem
+        refuse_template_managers(self._volumes.statefulset, is_paused=self._is_paused)
+        self._template.require_permissions()
+        self._volumes.control.require_permissions_for(self._pod)
+        return plan_replacement(str(self._volumes.statefulset), self._pod, self._ask_all())
+
+    def carry_out(self, plan: ReplacementPlan) -> ReplacementReport:
+        """Raises `JOIN_REFUSED` if the cluster has changed since the `plan`, `MEMBERSHIP_STUCK` and `COMPONENT_STUCK`."""
+        if plan_replacement(plan.statefulset, self._pod, self._ask_all()) != plan:
+            raise _refusal(self._pod, "the cluster has changed since the plan", "run the same command again")
+        self._template.hold()
+        if not plan.serves:
+            self._join(plan)
+        if not wait_until(lambda: not self._silent(), self._clock, timeout=ANSWER_SECONDS, interval=POLL_SECONDS):
+            return ReplacementReport(replaced=self._pod, outdated=(), problem="not all members serve")
+        return ReplacementReport(replaced=self._pod, outdated=self._template.release(), problem="")
+
+    def _join(self, plan: ReplacementPlan) -> None:
+        helper, control = self._volumes.hosts[plan.others[0]], self._volumes.control
+        helper.call(renew_member, self._login, plan.old_id, plan.peer_urls, plan.member)
+        try:
+            self._template.edit()
+            control.recreate(self._pod)
+        finally:
+            self._template.revert()
+        control.start(self._pod)
+        try:
+            helper.call(promote_member, self._login, plan.peer_urls, plan.member)
+        except errors.MembershipStuck as problem:
+            if logged := control.last_error(self._pod):
+                add_last_error(problem, logged)
+            problem.next_step = "the other members still serve. Correct the cause, then run the same command again"
+            raise
+
+    def _ask_all(self) -> dict[str, PodMember]:
+        return self._volumes.hosts.run(lambda host: host.call(ask_pod, self._login))
+
+    def _silent(self) -> list[str]:
+        return [name for name, member in self._ask_all().items() if not member.state.serves]
+
+
+def plan_replacement(statefulset: str, pod: str, members: Mapping[str, PodMember]) -> ReplacementPlan:
+    """The plan for the `members` of all pods. Raises `JOIN_REFUSED`. Pure."""
+    own = members[pod].state
+    others = {name: member.state for name, member in members.items() if name != pod}
+    _require_one_cluster(pod, own, others)
+    listed = next(iter(others.values())).lists
+    old = next((one for one in listed if set(one.peer_urls) & set(own.peer_urls)), None)
+    remaining = [one for one in listed if one is not old]
+    if {one.id for one in remaining} != {other.id for other in others.values()}:
+        raise _refusal(pod, "the other pods are not exactly the other members", "compare etcd's list with the pods")
+    initial = set(members[pod].initial_peer_urls)
+    if initial and initial != {*own.peer_urls, *(url for one in remaining for url in one.peer_urls)}:
+        raise _refusal(
+            pod,
+            "--initial-cluster in the template does not list these members, so etcd would not join",
+            "set the updateStrategy OnDelete, so that no pod restarts, and then correct that flag",
+        )
+    return ReplacementPlan(
+        statefulset=statefulset,
+        pod=pod,
+        member=own.name,
+        peer_urls=own.peer_urls,
+        old_id=old.id if old is not None else None,
+        others=tuple(others),
+        serves=own.serves,
+    )
+
+
+def _require_one_cluster(pod: str, own: MemberState, others: Mapping[str, MemberState]) -> None:
+    if silent := [name for name, other in others.items() if not other.serves]:
+        raise _refusal(pod, f"etcd does not serve in {', '.join(silent)}", "delete no pod, and wait for that member")
+    serving = [*others.values(), *([own] if own.serves else [])]
+    if len({one.cluster_id for one in serving}) > 1:
+        raise _refusal(pod, "the pods serve different clusters", "save a snapshot of each, and compare them")
+
+
+def _refusal(pod: str, why: str, next_step: str) -> errors.BackstayError:
+    return errors.JOIN_REFUSED.error(
+        f"the member of {pod} cannot be replaced now, so nothing was changed", why=why, next_step=next_step
+    )
