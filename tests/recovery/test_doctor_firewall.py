@@ -40,3 +40,18 @@ def test_doctor_sees_it_on_the_host_that_nobody_reaches_and_on_the_others(tmp_pa
         cluster.machines["cp3"].do("nft flush ruleset")
         cluster.restart()
         assert "peers-blocked" not in codes_on(cluster, "cp3")
+
+
+def test_a_rule_against_only_new_connections_is_quoted_on_its_host(tmp_path: Path) -> None:
+    """The members are still connected, and stay so until one of them restarts."""
+    require_machines()
+    if shutil.which("nft") is None:
+        pytest.skip("nftables is not installed")
+    with contextlib.ExitStack() as opened:
+        cluster = StockCluster(INSTALLERS["kubeadm"], 3, tmp_path, opened)
+        cluster.install()
+        cluster.machines["cp3"].do(f"echo '{FIREWALL.replace('drop', 'tcp flags syn / syn,ack drop')}' | nft -f -")
+        screen = cluster.backstay("cp3", "doctor --skip clock,backups").text
+        assert "Nothing is wrong" not in screen
+        assert "cp3: its firewall drops new connections from the others" in " ".join(screen.split())
+        assert "tcp dport 2380" in " ".join(screen.split())

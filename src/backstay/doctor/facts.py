@@ -413,6 +413,8 @@ class Facts:
     """The connections to other members that fail because of their peer certificates."""
     unused_peer_port: int | None = None
     """The port on which this host's etcd serves the other members, if nobody is connected to it."""
+    dropping_rule: str = ""
+    """The rule of this host's firewall against new connections from the other members. Only the fact sheet shows it."""
     lost_connections: Maybe[Mapping[str, int]] = field(default_factory=dict)
     """By the name of a member: how many of doctor's attempts to connect were lost, although others succeeded."""
     compared: Maybe[ClusterState] | None = None

@@ -244,6 +244,10 @@ class Host(Protocol):
         """Like `journal`, for the messages of the kernel."""
         ...
 
+    def dropping_rule(self, port: int, source: str) -> str:
+        """The rule of the firewall that drops new connections from the address `source`; empty if none is known."""
+        ...
+
     def disk(self, path: Path) -> DiskSpace | None:
         """The file system of `path` or of its nearest existing parent; None if unknown."""
         ...

@@ -121,6 +121,11 @@ class LocalHost:
     def kernel_log(self) -> tuple[str, ...]:
         return self._journal("--dmesg", LOG_LINES)
 
+    def dropping_rule(self, port: int, source: str) -> str:
+        from backstay.host.firewall import read_dropping_rule
+
+        return read_dropping_rule(port, source) if self._is_whole else ""
+
     def _journal(self, selector: str, lines: int) -> tuple[str, ...]:
         journalctl = shutil.which("journalctl")
         has_one = self._is_whole or self.path("/var/log/journal").is_dir()

@@ -54,6 +54,7 @@ from backstay.verdict.verdicts import Healthy
 _HASHES = suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster")
 _STATUS = suggest(OWN, "sudo backstay status")
 _FAILED_UNITS = suggest(READ_ONLY, "systemctl list-units --failed")
+_FIREWALL_SECONDS = 3.0
 _WAITING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
 """With these values of Type=, systemd waits for a sign before it counts a unit as started."""
 
@@ -184,6 +185,7 @@ def _of_host(
     progress.begin("looking at the host and the data", None)
     running["hashes"] = probes.start("the members' hashes", lambda: members.hashes(facts, clock), _HASHES)
     handshakes = probes.start("the other members' certificates", lambda: peer_ports.wrong_certificates(facts))
+    firewall = Probes(_FIREWALL_SECONDS).start("the firewall", lambda: peer_ports.dropping_rule(facts, host))
     files = probes.start("etcd's files", lambda: disks.with_disks(machine.with_files(facts, host, clock), host))
     running |= _of_services(facts, probes, host) | _of_own_member(facts, search, probes, host, progress)
     if isinstance(with_files := files.result_or_error(), Unknown):
@@ -213,6 +215,8 @@ def _of_host(
     last = replace(last, vitals=known(signs.result_or_error()))
     losses = Probes(PROGRAM_SECONDS).start("the links to the other members", partial(peer_ports.losses, last))
     last = replace(log_files.with_last_end(last, host), lost_connections=losses.result())
+    if isinstance(rule := firewall.result(), str):
+        last = replace(last, dropping_rule=rule)
     if isinstance(refused := refusal.result(), Refusal):
         last = replace(last, refusal=refused)
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.

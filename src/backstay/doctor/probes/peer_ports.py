@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import socket
 from concurrent.futures import ThreadPoolExecutor
 
 from backstay.cluster.peer_handshake import FailedHandshake, Fault, try_peer
 from backstay.cluster.port_probe import lost_connections
 from backstay.doctor.facts import Facts
 from backstay.doctor.vitals.symptoms import find_symptoms
+from backstay.host import Host
 from backstay.host.discovery import HostFiles
+from backstay.host.discovery.urls import host_of, listening
 from backstay.https.loopback import is_loopback
 from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member
 
@@ -26,6 +29,19 @@ def wrong_certificates(facts: Facts) -> tuple[FailedHandshake, ...]:
     with ThreadPoolExecutor(thread_name_prefix="backstay-peer-ports") as pool:
         failures = pool.map(lambda urls: try_peer(urls, etcd, HostFiles(facts.root)), others)
         return tuple(failed for failed in failures if failed is not None and failed.fault is Fault.THEIR_CERTIFICATE)
+
+
+def dropping_rule(facts: Facts, host: Host) -> str:
+    """The rule against new connections to this member's peer port. The members that are connected do not notice it yet."""
+    etcd = facts.installation
+    if etcd is None or not facts.has_own_etcd or not etcd.uses_host_network or facts.live is None:
+        return ""
+    ports = [port for flag, _, port in listening(facts.flags) if flag == "listen-peer-urls"]
+    others = [url for member in facts.live.members if member.name != etcd.name for url in member.peer_urls]
+    if not ports or not others or is_loopback(host_of(others[0])):
+        return ""
+    *_, address = socket.getaddrinfo(host_of(others[0]), None)[0]
+    return host.dropping_rule(ports[0], str(address[0]))
 
 
 def losses(facts: Facts) -> dict[str, int]:

@@ -172,6 +172,8 @@ def _failed_links(facts: Facts) -> CellDraft:
     for answer in facts.serving_peers[:1]:
         if answer.members and facts.identity.node_id and facts.identity.node_id not in answer.ids:
             draft.mark(f"{answer.name} lists only {', '.join(sorted(answer.names))}")
+    if facts.dropping_rule:
+        draft.mark(f"its firewall drops new connections from the others: {quoted(facts.dropping_rule)}")
     if facts.unused_peer_port is not None:
         draft.mark(f"nobody is connected to port {facts.unused_peer_port}")
     return draft
