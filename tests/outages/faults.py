@@ -450,7 +450,7 @@ FACTS = {
     "peer-certificate-of-other-ca": r"not signed by its CA",
     "key-of-other-certificate": r"does not match",
     "wrong-owner": r"permission denied|cannot use",
-    "port-taken": r"address already in use",
+    "port-taken": r"address already in use|python\S* listens at port 2379",
     "frozen": r"suspended",
     "disk-full": r"\b0 B free|no space left",
     "disk-unmounted": r"nothing is mounted",

@@ -299,7 +299,7 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
         evidence = ": ".join(filter(None, (describe(verdict), links)))
         found = replace(quorum.NOT_HEALTHY.at("the cluster", evidence), severity=severity)
         task = advice(
-            "{}compare the members in etcd's list with those that run, and read their logs",
+            "{}compare the members in etcd's list with those that run",
             recovery.doctor_first(facts),
         )
         if links:

@@ -7,14 +7,13 @@ from dataclasses import dataclass
 
 from backstay.doctor import recovery
 from backstay.doctor.facts import Facts
-from backstay.doctor.sheet.process import quick_restarts
 from backstay.doctor.subjects.network import lossy_links
 from backstay.doctor.subjects.stalls import finding_of
 from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.episodes import Course, clock_text
 from backstay.doctor.vitals.log_events import Complaint, commonest_complaint, newest_fatal
 from backstay.doctor.vitals.member import HOUR, Vitals
-from backstay.doctor.vitals.symptoms import find_symptoms, symptoms_text
+from backstay.doctor.vitals.symptoms import find_symptoms, quick_restarts, symptoms_text
 from backstay.host.logs import Log
 from backstay.text.plural import counted
 

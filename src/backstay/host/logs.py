@@ -44,7 +44,9 @@ _KLOG_HEADER = re.compile(r"^[EF]\d{4} [^]]*\] ")
 _KLOG_FIELDS = re.compile(r'^"([^"]+)" err="(.*)"$')
 _KLOG_COMPLAINT = re.compile(r"^[WEF]\d{4} [^]]*\] ")
 _GRPC_REASON = re.compile(r'desc = "(?:transport: )?(.*)"')
-_REFUSED_FLAG = re.compile(r"^(?:flag provided but not defined|invalid (?:boolean )?value |flag needs an argument)")
+_REFUSED_FLAG = re.compile(
+    r"^(?:flag provided but not defined|invalid (?:boolean )?value |flag needs an argument)|failed to verify flags"
+)
 _OF_SYSTEMD = re.compile(r"^(?:Start|Stopp|Failed to start|\S+\.service: )")
 _ORDERLY_END = re.compile(r"received (?:\w+ )?signal[;,] shutting down|^Stopping ")
 _CLOSES = re.compile(r"closing etcd server|permanently removed")

@@ -198,6 +198,24 @@ def test_next_never_sends_a_person_to_a_log_that_doctor_has_read() -> None:
     assert reads_log(diagnose_with(checks.ALL, failing).next_command)
     assert f'"{error}"' in screen(failing)
     assert "NEXT" not in screen(failing)
+    assert as_data(failing, checks.ALL, diagnose_with(checks.ALL, failing), None, None)["next_command"] == ""
+
+
+@pytest.mark.parametrize("code", TRIGGERS)
+def test_json_has_the_next_step_of_the_screen(code: str) -> None:
+    of = TRIGGERS[code]()
+    command = as_data(of, checks.ALL, diagnose_with(checks.ALL, of), None, None)["next_command"]
+    assert not reads_log(command) or "NEXT:" in screen(of)
+
+
+def test_a_variable_that_etcd_refuses_is_quoted_instead_of_the_report_of_systemd() -> None:
+    refusal = '{"level":"warn","msg":"failed to verify flags","error":"invalid value 8G for ETCD_QUOTA_BACKEND_BYTES"}'
+    log = log_of("journal", [refusal, "etcd.service: Main process exited, code=exited, status=1/FAILURE"])
+    assert "invalid value 8G" in texts(replace(DOWN, log=log), Row.LAST_END)[0]
+
+
+def test_the_process_at_the_port_of_etcd_is_shown() -> None:
+    assert "listens at port" in texts(TRIGGERS["port-taken"](), Row.PROCESS)[0]
 
 
 def test_a_host_with_a_set_up_and_without_etcd_leads_to_recover() -> None:

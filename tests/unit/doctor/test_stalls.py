@@ -12,6 +12,7 @@ import pytest
 
 from backstay.cli.output.diagnosis import as_text
 from backstay.doctor import checks
+from backstay.doctor.chain import Fault, Link, Role
 from backstay.doctor.diagnosis import diagnose_with
 from backstay.doctor.facts import Facts
 from backstay.doctor.vitals.ailments import Cause, find_ailments
@@ -219,6 +220,16 @@ def test_a_slow_disk_explains_why_one_host_has_missed_a_member_but_no_error(seve
     row = HostDiagnosis(host="cp3", vitals=members, cause="unknown", sentence="", severity=severity)
     missed = ClusterDiagnosis(hosts=(row,), cause="unknown", sentence="", severity=severity)
     assert with_stalls(missed, lambda row, ailment: "").cause == cause
+
+
+@pytest.mark.parametrize("role", [Role.URGENT, Role.CAUSE, Role.SYMPTOM, Role.RISK])
+@pytest.mark.parametrize("link", Link)
+def test_with_several_hosts_a_slow_disk_overrides_no_fault_of_the_chain(link: Link, role: Role) -> None:
+    members = watched(Counters(syncs=21, syncs_over_250ms=21))
+    found = {"cause": "port-taken", "sentence": "", "severity": Severity.ERROR, "fault": Fault(link=link, role=role)}
+    row = HostDiagnosis(host="cp3", vitals=members, **found)
+    said = with_stalls(ClusterDiagnosis(hosts=(row,), **found), lambda row, ailment: "")
+    assert (said.cause, said.hosts[0].cause) == ("port-taken", "port-taken")
 
 
 @pytest.mark.parametrize(("answering", "cause"), [(3, "slow-disk"), (2, "unknown")])

@@ -33,7 +33,7 @@ from backstay.cli.output.tables import columns, printable
 from backstay.doctor.diagnosis import NONE, UNKNOWN, main_warning
 from backstay.doctor.rule import Check
 from backstay.doctor.sheet.cells import FactSheet
-from backstay.doctor.sheet.relevance import is_needed
+from backstay.doctor.sheet.relevance import is_needed, step_beside
 from backstay.doctor.subjects import stalls
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
@@ -121,7 +121,7 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[Ho
         "cause": diagnosis.cause,
         "sentence": diagnosis.sentence,
         "decision": diagnosis.decision or None,
-        "next_command": str(diagnosis.next_command),
+        "next_command": str(step_beside(diagnosis.sheet, diagnosis.next_command)),
         "links": links_data(diagnosis.links),
         **background_data(diagnosis.background),
         "sheet": sheet_data(diagnosis.sheet),
@@ -139,6 +139,7 @@ def _row_plain(row: HostDiagnosis) -> dict[str, object]:
     fields = {name: value for name, value in asdict(row).items() if name not in _INTERNAL_FIELDS}
     return {
         **fields,
+        "next_command": str(step_beside(row.sheet, row.next_command)),
         "severity": row.severity.name.lower(),
         "findings": findings_plain(row.findings),
         "accepted": findings_plain(row.accepted),

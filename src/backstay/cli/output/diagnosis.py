@@ -21,7 +21,7 @@ from backstay.doctor.repairs.executor import Outcome
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
 from backstay.doctor.sheet.cells import FactSheet
-from backstay.doctor.sheet.relevance import is_needed, quotes_logs, reads_log
+from backstay.doctor.sheet.relevance import is_needed, step_beside
 from backstay.doctor.subjects.stalls import ETCD_UNSTABLE, RECENT_STALL
 from backstay.errors.findings import Finding, Severity, catalogue
 from backstay.errors.suggest import NO_COMMAND, fragment
@@ -109,8 +109,8 @@ def _advice_lines(
 
 
 def next_lines(command: str, sheet: FactSheet) -> list[str]:
-    """The command to type. There is none if it would only print the log that the sheet quotes."""
-    return [] if not command or (reads_log(command) and quotes_logs(sheet)) else [f"NEXT:  {command}"]
+    """The command to type, if there is one."""
+    return [f"NEXT:  {command}"] if step_beside(sheet, command) else []
 
 
 def _columns() -> int:
@@ -250,7 +250,7 @@ def as_data(
     return {
         "cause": diagnosis.cause,
         "sentence": diagnosis.sentence,
-        "next_command": str(diagnosis.next_command),
+        "next_command": str(step_beside(diagnosis.sheet, diagnosis.next_command)),
         "decision": diagnosis.decision or None,
         "repair": {"title": repair.title, "steps": _steps(repair), "diff": repair.diff} if repair is not None else None,
         "explains": list(diagnosis.explains),

@@ -60,7 +60,7 @@ def _state(server: ApiServerFacts, facts: Facts) -> CellDraft:
         draft.mark(quoted(server.log.last_complaint) if server.is_running else server.log.how_ended(quoted))
         draft.add(counted(server.log.restarts, "restart") if server.log.restarts else "")
     if server.ready != HTTPStatus.OK and isinstance(server.settings, Installation):
-        draft.add(f"--etcd-servers={','.join(server.settings.client_urls)}")
+        draft.add(f"--etcd-servers={', '.join(server.settings.client_urls)}")
     for process in facts.processes_of(API_SERVER)[:1]:
         draft.add(start_text(process.started_seconds_ago))
     return draft

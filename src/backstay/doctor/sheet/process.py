@@ -10,18 +10,17 @@ from backstay.doctor.sheet.cells import Cell, CellDraft, Row, quoted
 from backstay.doctor.vitals.episodes import clock_text
 from backstay.doctor.vitals.log_events import Complaint, EventKind, commonest_complaint
 from backstay.doctor.vitals.member import HOUR, Vitals
+from backstay.doctor.vitals.symptoms import quick_restarts
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.etcd_flags import EVERYWHERE
-from backstay.host.discovery.urls import host_of, listening, port_of
+from backstay.host.discovery.urls import host_of, listening, needs_socket, port_of
 from backstay.host.journald import KLOG
 from backstay.host.logs import SHORT_LIFE_SECONDS, Log, is_error, message_of
 from backstay.text.plural import counted
 from backstay.text.times import age_text
 
-_FEWEST_ENDS = 2
-"""One end of a young process may have been a restart by hand."""
 _PROBE_FAILED = "Probe failed"
 _ABOUT_ETCD = re.compile(r"\betcd\b")
 _KLOG_ORIGIN = re.compile(r"^.*?\S+\.go:\d+\] ")
@@ -54,18 +53,6 @@ def start_cells(member: Vitals) -> list[Cell]:
     return draft.cells(Row.PROCESS, member.name, is_local=False)
 
 
-def quick_restarts(member: Vitals) -> int:
-    """The restarts of a member whose short lives have followed each other until now; else 0.
-
-    The kubelet keeps only the log of the last one.
-    """
-    ends = member.events(EventKind.CRASH, EventKind.STOP)
-    if member.log is None or not ends or member.now - ends[-1].time > SHORT_LIFE_SECONDS:
-        return 0
-    restarts = max(len(ends), member.log.restarts)
-    return restarts if 0 < ends[-1].seconds < SHORT_LIFE_SECONDS and restarts >= _FEWEST_ENDS else 0
-
-
 def _is_unplanned(member: Vitals, facts: Facts) -> bool:
     """Whether anything shows that the restarts were not those of a person's upkeep."""
     is_probe_wrong = facts.installation is not None and _misses_etcd(facts.installation)
@@ -78,6 +65,7 @@ def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Cel
         return draft
     if not facts.etcd_processes and facts.own_answer is None:
         draft.mark("none runs")
+        draft.mark(_holder_of_port(facts))
     for process in facts.etcd_processes:
         draft.mark(f"pid {process.pid} is suspended" if process.is_stopped else "")
         draft.add(", ".join(filter(None, (f"pid {process.pid}", start_text(process.started_seconds_ago)))))
@@ -86,6 +74,17 @@ def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Cel
     if facts.program_problem and facts.installation is not None:
         draft.mark(f"{facts.installation.program or 'its program'}: {facts.program_problem}")
     return draft
+
+
+def _holder_of_port(facts: Facts) -> str:
+    """The other process that listens where etcd would."""
+    if facts.installation is None or facts.installation.has_own_network:
+        return ""
+    names = {process.pid: process.name for process in facts.processes}
+    for other in facts.listeners:
+        if other.pid is not None and other.pid in names and needs_socket(facts.flags, other.address, other.port):
+            return f"pid {other.pid} ({names[other.pid]}) listens at port {other.port}"
+    return ""
 
 
 def _count_restarts(facts: Facts, member: Vitals | None) -> int:

@@ -25,6 +25,11 @@ def is_needed(sheet: FactSheet, fault: Fault | None, *, cause: str, decision: st
     return cause == "unknown" or (cause in _ONLY_EFFECTS and bool(decision))
 
 
+def step_beside(sheet: FactSheet, command: str) -> str:
+    """`command`, or nothing if it would only print the log that the sheet quotes."""
+    return "" if reads_log(command) and quotes_logs(sheet) else command
+
+
 def reads_log(command: str) -> bool:
     """Whether `command` only prints the end of a log."""
     return _READS_A_LOG.search(command) is not None

@@ -35,7 +35,7 @@ API_SERVER_NOT_READY = declare(
     Severity.ERROR,
     "The API server of this host does not run, does not answer, or reports that it is not ready.",
     "first repair what doctor reports about etcd, because the API server needs etcd; if the API server is still not "
-    "ready, read its log",
+    "ready, correct what doctor's row `API server` shows",
 )
 WRONG_ADDRESS = declare(
     "api-server-etcd-address",

@@ -90,8 +90,8 @@ MEMBER_BEHIND = declare(
     "member-behind",
     Severity.WARNING,
     "The other members run, but etcd on this host has stopped or keeps crashing. So the data of this member is out of date.",
-    "read the log of etcd on this host; if the member's data is damaged, replace it with a copy from the other members: `sudo "
-    "backstay recover --join URL`, where URL is the client address of a running member",
+    "correct what doctor's row `last end` shows; if the member's data is damaged, replace it with a copy from the other "
+    "members: `sudo backstay recover --join URL`, where URL is the client address of a running member",
 )
 MEMBER_AHEAD = declare(
     "member-ahead",

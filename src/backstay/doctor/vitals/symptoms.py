@@ -29,6 +29,8 @@ from backstay.doctor.vitals.member import HOUR, STALL_SECONDS, Vitals
 from backstay.host.logs import SHORT_LIFE_SECONDS
 from backstay.text.plural import counted
 
+_FEWEST_QUICK_RESTARTS = 2
+"""One end of a young process may have been a restart by hand."""
 _MANY_RESTARTS = 4
 """A change of the CA takes three."""
 _MANY_ROLLING_RESTARTS = 8
@@ -90,9 +92,7 @@ def restarts_of(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
     if member.log is None or not (ends := member.events(EventKind.CRASH, EventKind.STOP)):
         return None if member.events(EventKind.SERVING) else _restarts_in_metrics(member, members)
     crashes = member.events(EventKind.CRASH)
-    # The kubelet keeps only the log of the last process. Its count and a short life show that this end was not the first.
-    is_brief = 0 < ends[-1].seconds < HOUR / REPEATS and (crashes or member.now - ends[-1].time < SHORT_LIFE_SECONDS)
-    unlogged = max(0, member.log.restarts - len(ends)) if is_brief else 0
+    unlogged = _count_restarts(member) - len(ends)
     is_loop = len(ends) + unlogged >= _MANY_RESTARTS or (crashes and len(crashes) + unlogged >= REPEATS)
     if not is_loop and not crashes:
         return None
@@ -102,6 +102,24 @@ def restarts_of(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
     usual = "it ended without a message, as after SIGKILL or a power cut" if crashes else "a signal stopped it"
     reason = next((crash.detail for crash in reversed(crashes) if crash.detail), usual)
     return Symptom(Sign.RESTARTS, member.name, f"{fact}: {reason}", Course.REPEATED if is_loop else Course.OVER)
+
+
+def quick_restarts(member: Vitals) -> int:
+    """The restarts of a member whose short lives have followed each other until now; else 0. They are not yet a symptom."""
+    ends = member.events(EventKind.CRASH, EventKind.STOP)
+    is_fresh = bool(ends) and member.now - ends[-1].time < SHORT_LIFE_SECONDS
+    restarts = _count_restarts(member) if is_fresh and 0 < ends[-1].seconds < SHORT_LIFE_SECONDS else 0
+    return restarts if restarts >= _FEWEST_QUICK_RESTARTS else 0
+
+
+def _count_restarts(member: Vitals) -> int:
+    """The kubelet keeps only the log of the last process. Its count and a short life show that this end was not the first."""
+    ends = member.events(EventKind.CRASH, EventKind.STOP)
+    if member.log is None or not ends:
+        return 0
+    is_recent = bool(member.events(EventKind.CRASH)) or member.now - ends[-1].time < SHORT_LIFE_SECONDS
+    is_brief = 0 < ends[-1].seconds < HOUR / REPEATS
+    return max(len(ends), member.log.restarts) if is_brief and is_recent else len(ends)
 
 
 def _restarts_in_metrics(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:

@@ -6,19 +6,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from backstay.doctor.chain import Link, find_cause
+from backstay.doctor.chain import Fault, Link, Role, find_cause
 from backstay.doctor.diagnosis import NONE
-from backstay.doctor.link_states import LinkState, State, describe_down
 from backstay.doctor.rules import place_of
 from backstay.doctor.sheet.cells import FactSheet
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, stalls, tls
 from backstay.doctor.vitals.ailments import Ailment, Cause
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, suggest, suggests
-from backstay.host.logs import parse_log
-from backstay.kube.safe_access import mapping, text
+from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest, suggests
 from backstay.remote.diagnosis import (
-    DOWN,
     SERVES,
     UNKNOWN,
     ClusterDiagnosis,
@@ -32,7 +28,7 @@ from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.statefulset.connection import Volumes
 from backstay.remote.statefulset.pod_facts import data_cell, metrics_cells, pod_cells
-from backstay.remote.statefulset.pod_log import log_lines, read_pod_log
+from backstay.remote.statefulset.pod_log import read_pod_log
 from backstay.remote.statefulset.pod_status import conclude_from_status, row_from_status, with_lost_data
 from backstay.remote.statefulset.replicas import with_missing_replicas
 from backstay.verdict.state import FIRST_REVISION, Data
@@ -120,7 +116,10 @@ def _diagnose_in_jobs(
             next_command=suggest(OWN, "backstay recover {}", volumes.target.option),
             severity=Severity.WARNING,
         )
-    return with_stalls(diagnosis, partial(_look_at_pod, volumes), skipped)
+    diagnosis = with_stalls(diagnosis, partial(_look_at_pod, volumes), skipped)
+    if diagnosis.cause in (NONE, *_TASKS) or diagnosis.next_command:
+        return diagnosis
+    return replace(diagnosis, fault=Fault(link=Link.PROCESS, role=Role.SYMPTOM))  # without a remedy, the sheet is shown
 
 
 def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagnosis:
@@ -171,17 +170,11 @@ def _with_log(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 
 
 def _look_at_pod(volumes: Volumes, row: HostDiagnosis, ailment: Ailment) -> str:
-    """The description has the limits, the node and the claim of a pod."""
+    """The description has the limits, the node and the claim of a pod. The sheet has its log."""
     if ailment.cause in (Cause.REQUESTS, Cause.UNKNOWN):
-        return _show_log(row.host, volumes)
+        return ""
     namespace, where = volumes.statefulset.namespace, volumes.target.cluster_options
     return suggest(READ_ONLY, "kubectl -n {} describe pod {}{}", namespace, row.host, where)
-
-
-def _show_log(pod: str, volumes: Volumes) -> Command:
-    statefulset, where = volumes.statefulset, volumes.target.cluster_options
-    container = statefulset.container["name"]
-    return suggest(READ_ONLY, "kubectl -n {} logs {} -c {} --tail 50{}", statefulset.namespace, pod, container, where)
 
 
 def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
@@ -189,8 +182,6 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
     target = volumes.target
     if row.state == UNKNOWN:
         return row
-    if row.state == DOWN:
-        row = _with_ending(row, volumes)
     if row.cause in _OF_DATA:
         row = replace(row, decision="", next_command=suggest(OWN, "backstay recover {}", target.option))
     elif row.cause == quota.exceeded.cause:
@@ -202,7 +193,7 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
             row, decision="give the password of an etcd user, or correct the certificates", next_command=login
         )
     elif row.cause != NONE:
-        row = _with_look(row, volumes)
+        row = replace(row, decision=_task_for_pod(row), next_command="")
     remedy = row.decision or f"run `{row.next_command}`"
     findings = (replace(found, remedy=remedy) if found.severity is Severity.ERROR else found for found in row.findings)
     # A pod may be missing only because the one before it is not ready, so that is no obstacle.
@@ -217,34 +208,8 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
     )
 
 
-def _with_ending(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
-    """A Job sees only that its member is silent. Kubernetes knows how the pod's container has ended, and how often."""
-    statefulset = volumes.statefulset
-    if (pod := statefulset.pod(row.host)) is None:
-        fact = "the pod does not exist"
-    else:
-        restarts = statefulset.status_in(pod).get("restartCount", 0)
-        fact = describe_down(parse_log(row.host, log_lines(statefulset, row.host), restarts=restarts))
-    links = {one.link: one for one in row.links}
-    links[Link.PROCESS] = LinkState(link=Link.PROCESS, state=State.BROKEN, fact=fact)
-    if row.cause == quorum.unreachable.cause:
-        links[Link.MEMBER] = LinkState(link=Link.MEMBER, state=State.UNKNOWN)
-        is_whole = row.seen is not None and row.seen.data is Data.WHOLE
-        intact = ". Its data is intact, so keep its claim" if is_whole else ""
-        row = replace(row, sentence=f"etcd does not answer ({fact}){intact}")
-    return replace(row, links=tuple(links.values()))
-
-
-def _with_look(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
-    """Only Kubernetes knows why a pod with sound data does not run."""
-    statefulset, where = volumes.statefulset, volumes.target.cluster_options
-    statuses = {name: statefulset.status_in(statefulset.pod(name)) for name in (row.host, *statefulset.pod_names)}
-    pod = next((name for name, status in statuses.items() if "running" not in mapping(status, "state")), row.host)
-    states = [*mapping(statuses[pod], "state").items(), *mapping(statuses[pod], "lastState").items()]
-    if any(kind != "waiting" for kind, _ in states):
-        look = _show_log(pod, volumes)
-    else:
-        look = suggest(READ_ONLY, "kubectl -n {} get events{}", statefulset.namespace, where)
-    reasons = ", ".join(filter(None, (text(state, "reason") for _, state in states)))
-    task = f"correct what Kubernetes shows about {pod}" + (f" ({reasons})" if reasons else "")
-    return replace(row, decision=_TASKS.get(row.cause, task), next_command=look)
+def _task_for_pod(row: HostDiagnosis) -> str:
+    """Only Kubernetes knows why a pod with sound data does not run, and the sheet has its words."""
+    is_whole = row.seen is not None and row.seen.data is Data.WHOLE
+    intact = f". The data of {row.host} is intact, so keep its claim" if is_whole else ""
+    return _TASKS.get(row.cause, f"begin with the facts that doctor marks with !{intact}")

@@ -12,12 +12,13 @@ from backstay.doctor.sheet.process import log_draft, start_text
 from backstay.doctor.vitals.counters import reading_of
 from backstay.doctor.vitals.load import load_of
 from backstay.doctor.vitals.member import HOUR, Vitals
+from backstay.doctor.vitals.symptoms import quick_restarts
 from backstay.errors import BackstayError
 from backstay.etcd.metrics_page import Metrics
 from backstay.host.container_exit import ContainerExit
 from backstay.host.discovery import command_lines, etcd_flags
 from backstay.host.discovery.urls import port_of, urls_of
-from backstay.host.logs import SHORT_LIFE_SECONDS, Log, parse_log, time_of
+from backstay.host.logs import Log, parse_log, time_of
 from backstay.kube.safe_access import has_condition, mapping, mappings, text
 from backstay.kube.values import JsonObject
 from backstay.remote.statefulset.pod_log import log_lines
@@ -38,10 +39,11 @@ def pod_cells(statefulset: StatefulSet, name: str, member: Vitals | None, now: f
     is_running = "running" in mapping(status, "state")
     is_ready = has_condition(pod or {}, "Ready")
     log = None if is_ready else _last_log(statefulset, name, status)
+    is_failing = not (is_ready and is_running) or (member is not None and quick_restarts(member) > 0)
     drafts = {
-        Row.PROCESS: _process(pod, status, now),
-        Row.SUPERVISOR: _supervisor(statefulset, name, pod, now),
-        Row.LAST_END: _last_end(status, None if is_running else log, now),
+        Row.PROCESS: _process(pod, status, now, is_failing=is_failing),
+        Row.SUPERVISOR: _supervisor(statefulset, name, pod, now, is_failing=is_failing),
+        Row.LAST_END: _last_end(status, None if is_running else log, is_failing=is_failing),
         Row.LOG: log_draft(log, member if is_ready or log is None else None),
     }
     return [cell for row, draft in drafts.items() for cell in draft.cells(row, name)]
@@ -121,7 +123,7 @@ def _last_log(statefulset: StatefulSet, name: str, status: JsonObject) -> Log | 
     return parse_log(name, lines) if lines else None
 
 
-def _process(pod: JsonObject | None, status: JsonObject, now: float) -> CellDraft:
+def _process(pod: JsonObject | None, status: JsonObject, now: float, *, is_failing: bool) -> CellDraft:
     draft = CellDraft()
     running = mapping(status, "state").get("running")
     if pod is None:
@@ -132,7 +134,7 @@ def _process(pod: JsonObject | None, status: JsonObject, now: float) -> CellDraf
         started = time_of(text(running, "startedAt"))
         draft.add(start_text(now - started) if started is not None else "runs")
     if restarts := status.get("restartCount", 0):
-        draft.add(counted(restarts, "restart"), is_unusual=running is None or _is_restarting(status, now))
+        draft.add(counted(restarts, "restart"), is_unusual=is_failing)
     return draft
 
 
@@ -140,29 +142,21 @@ def _ended(status: JsonObject) -> JsonObject:
     return mapping(status, "state", "terminated") or mapping(status, "lastState", "terminated")
 
 
-def _is_restarting(status: JsonObject, now: float) -> bool:
-    """Whether a short life has just ended, and it was not the first."""
-    started, finished = (time_of(text(_ended(status), moment)) for moment in ("startedAt", "finishedAt"))
-    if started is None or finished is None or status.get("restartCount", 0) <= 1:
-        return False
-    return finished - started < SHORT_LIFE_SECONDS and now - finished < SHORT_LIFE_SECONDS
-
-
-def _last_end(status: JsonObject, log: Log | None, now: float) -> CellDraft:
+def _last_end(status: JsonObject, log: Log | None, *, is_failing: bool) -> CellDraft:
     draft = CellDraft()
     ended = _ended(status)
     draft.mark(log.how_ended(quoted) if log is not None else "")
     if isinstance(code := ended.get("exitCode"), int):
-        is_down = "running" not in mapping(status, "state")
         end = ContainerExit(status=code, reason=text(ended, "reason"))
-        draft.add(str(end), is_unusual=is_down or _is_restarting(status, now))
+        draft.add(str(end), is_unusual=is_failing)
     return draft
 
 
-def _supervisor(statefulset: StatefulSet, name: str, pod: JsonObject | None, now: float) -> CellDraft:
+def _supervisor(
+    statefulset: StatefulSet, name: str, pod: JsonObject | None, now: float, *, is_failing: bool
+) -> CellDraft:
     draft = CellDraft()
     is_ready = has_condition(pod or {}, "Ready")
-    is_failing = not is_ready or _is_restarting(statefulset.status_in(pod), now)
     if is_failing:
         draft.mark(quoted(_last_warning(statefulset, name if pod is not None else statefulset.name, now)))
         draft.mark(quoted(text(statefulset.status_in(pod), "state", "waiting", "message")))
