@@ -226,7 +226,6 @@ def test_a_member_on_an_empty_dir_is_replaced_by_the_printed_command(boot: Boot)
 
     host.check("kubectl delete -n shop pod etcd-1")
     host.until("grep 'already been bootstrapped' /var/log/pods/shop_etcd-1_*/etcd/*", 300)
-    host.until("kubectl get -n shop pod etcd-1 | grep CrashLoopBackOff", 300)
     ledger.write("without-one")
     diagnosis = host.backstay(f"{DOCTOR} --image {image_name()}", status=(4,))
     roles = {cell["member"]: cell["text"] for cell in diagnosis["sheet"] if cell["row"] == "etcd"}

@@ -85,6 +85,13 @@ def test_a_rolling_update_that_has_lost_one_member_is_not_continued(pods: EmptyD
     assert_whole(pods, "before")
 
 
+def test_a_pod_without_a_readiness_probe_is_replaced_although_it_looks_ready(pods: EmptyDirStatefulSet) -> None:
+    pods.lose(1)
+    pods.conditions.append({"type": "Ready", "status": "True"})
+    assert follow_doctor(pods, "database-damaged")[0] == 0
+    assert_whole(pods, "before")
+
+
 def test_nothing_is_replaced_under_argo_cd_or_without_a_majority(pods: EmptyDirStatefulSet) -> None:
     pods.lose(1)
     pods.metadata["labels"] = {"argocd.argoproj.io/instance": "shop"}
@@ -98,7 +105,6 @@ def test_nothing_is_replaced_under_argo_cd_or_without_a_majority(pods: EmptyDirS
 
 
 def test_members_are_asked_through_the_proxy_without_a_volume_or_a_job(pods: EmptyDirStatefulSet) -> None:
-    pods.image_option = []
     _, answer = pods.run("doctor")
     cells = {(cell["row"], cell["member"]): cell for cell in answer["sheet"]}
     names = ("etcd-0", "etcd-1", "etcd-2")

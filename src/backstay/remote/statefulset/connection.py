@@ -28,6 +28,7 @@ from backstay.remote.ssh import Caller, RemoteHost
 from backstay.remote.statefulset.backups import BackupCronJob, find_cronjob
 from backstay.remote.statefulset.job import CONTAINER, JobOptions, probe_job, volume_job
 from backstay.remote.statefulset.pod_control import POD_SECONDS, POLL_SECONDS, PodControl
+from backstay.remote.statefulset.pod_facts import ends_with_pod
 from backstay.remote.statefulset.selinux import may_be_relabelled, read_label, refuse_random_level
 from backstay.remote.statefulset.volume import PodDescription, VolumeState, enter_pod
 from backstay.remote.statefulset.workload import DRY_RUN, StatefulSet, is_on_lost_node, parse_reference, words_of
@@ -199,6 +200,7 @@ class _Connector:
         )
 
     def _open(self, name: str) -> RemoteHost:
+        self._require_volume(name)
         self._require_tools()
         self._require_claims(name)
         self._require_node(name)
@@ -233,6 +235,14 @@ class _Connector:
         log = suggest(READ_ONLY, "kubectl -n {} logs {} -c {} --tail 50{}", *where)
         session = cleanup.enter_context(_JobSession(name, command, self._caller, self._control, log))
         return session, text(pod, "spec", "nodeName")
+
+    def _require_volume(self, name: str) -> None:
+        """A Job would only get an empty directory of its own."""
+        if self._needs_volumes and not self._set.claims_of(name) and ends_with_pod(self._set, name):
+            raise errors.LAYOUT_UNSUPPORTED.error(
+                "no Job can read data that ends with its pod",
+                next_step="keep backups, and move the data to claims. A change of the template deletes the data of all pods",
+            )
 
     def _require_tools(self) -> None:
         if shutil.which("kubectl", path=self._caller.environment.get("PATH")) is None:

@@ -57,7 +57,10 @@ def data_cell(statefulset: StatefulSet, name: str) -> list[Cell]:
 
 
 def ends_with_pod(statefulset: StatefulSet, name: str) -> bool:
-    """Whether the template gives the data no place that outlasts the pod."""
+    """Whether the template gives the data no place that outlasts the pod. Settings that it does not show may name a claim."""
+    has_other_settings = "envFrom" in statefulset.container or "config-file" in _flags(statefulset)
+    if has_other_settings and statefulset.claims_of(name):
+        return False
     return place_of_data(statefulset, name) in (EMPTY_DIR, IN_CONTAINER)
 
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from backstay import errors
 from backstay.cluster.membership import ANSWER_SECONDS
-from backstay.kube.safe_access import has_condition
+from backstay.host.logs import SERVES
 from backstay.recover.step_errors import add_last_error
 from backstay.remote.login import Login
 from backstay.remote.statefulset.connection import Volumes
@@ -31,6 +31,7 @@ from backstay.verdict.state import MemberState
 
 _WITHOUT_DATA = re.compile("has already been bootstrapped|tocommit.* is out of range")
 """The words of an etcd that its cluster knows, but that has no log."""
+_LINES_OF_A_START = 100
 _FEWEST_MEMBERS = 3
 
 
@@ -57,12 +58,17 @@ class ReplacementReport:
 
 
 def pods_without_data(statefulset: StatefulSet) -> list[str]:
-    """The pods whose etcd says that it lacks the data which has ended with their predecessors."""
+    """The pods whose etcd says that it lacks the data which has ended with their predecessors.
+
+    Only the log tells: without a readiness probe, such a pod is ready for a moment after each start.
+    """
 
     def lacks_data(name: str) -> bool:
-        if not ends_with_pod(statefulset, name) or has_condition(statefulset.pod(name) or {}, "Ready"):
+        if not ends_with_pod(statefulset, name):
             return False
-        lines = log_lines(statefulset, name) + log_lines(statefulset, name, previous=True)
+        lines = log_lines(statefulset, name)
+        if len(lines) < _LINES_OF_A_START and not any(SERVES in line for line in lines):
+            lines += log_lines(statefulset, name, previous=True)
         return any(map(_WITHOUT_DATA.search, lines))
 
     return list(filter(lacks_data, statefulset.pod_names))
