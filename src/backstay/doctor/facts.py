@@ -433,6 +433,8 @@ class Facts:
     log: Maybe[Log] | None = None
     kubelet_log: Maybe[Log] | None = None
     server_log: Maybe[Log] | None = None
+    probe_failure: str = ""
+    """The kubelet's Event about the probe for which it has just ended etcd."""
     last_exit: ContainerExit | None = None
     """How etcd's container has last ended. It is read only if etcd does not serve, or has restarted in the last hour."""
     has_no_container: bool = False

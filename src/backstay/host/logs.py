@@ -148,7 +148,9 @@ class Log:
         """The newest warning or error of a program of Kubernetes; "" if there is none."""
         line = next(filter(_KLOG_COMPLAINT.search, reversed(self.lines)), "")
         reason = _GRPC_REASON.search(line)
-        return reason[1].replace('\\"', "")[:LONGEST] if reason else message_of(_KLOG_COMPLAINT.sub("", line))
+        if reason is not None:
+            return reason[1].replace('\\"', "")[:LONGEST]
+        return message_of(_KLOG_COMPLAINT.sub("", line)).replace('\\"', "").replace('"', "")
 
     @property
     def dated(self) -> list[DatedLine]:

@@ -17,6 +17,7 @@ from backstay.doctor.chain import Role
 from backstay.doctor.diagnosis import CAUSES, diagnose_with
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.probes import members
+from backstay.doctor.probes.kubelet_events import probe_failure
 from backstay.doctor.repairs.etcd_start import has_other_reason
 from backstay.doctor.repairs.steps import Repair, WriteFile
 from backstay.doctor.sheet.cells import Cell, FactSheet, Row
@@ -122,6 +123,24 @@ def test_quick_restarts_that_may_be_upkeep_are_named_but_not_marked() -> None:
         "OK:    Nothing is wrong.",
         "PAST:  cp2 has just restarted, 2 times in all",
     ]
+
+
+def test_a_failed_probe_is_quoted_only_if_the_kubelet_has_just_ended_etcd_for_it() -> None:
+    def events(*messages: str) -> list[dict[str, str]]:
+        return [{"lastTimestamp": NOW.isoformat(), "message": message} for message in messages]
+
+    now = NOW.timestamp()
+    failed = events("Startup probe failed: refused", 'Liveness probe failed: Get "/livez": refused')
+    killed = failed + events("Container etcd failed liveness probe, will be restarted")
+    assert probe_failure(killed, now) == "Liveness probe failed: Get /livez: refused"
+    assert probe_failure(failed, now) == probe_failure(killed, now + 3600) == ""
+    restarted = facts(vitals=logged(*lives(3, "received signal; shutting down")), probe_failure="Liveness probe failed")
+    assert 'kubelet: "Liveness probe failed"' in texts(restarted, Row.SUPERVISOR)[0]
+
+
+def test_the_kubelets_trouble_with_the_api_server_is_not_quoted_as_one_with_etcd() -> None:
+    line = 'E0104 22:16:01.815803 852 kubelet.go:3311] "Failed creating a mirror pod" err="Timeout" pod="kube-system/etcd-cp1"'
+    assert "Timeout" not in texts(replace(DOWN, kubelet_log=log_of("kubelet", [line])), Row.SUPERVISOR)[0]
 
 
 def test_a_member_that_the_others_do_not_list_is_marked() -> None:

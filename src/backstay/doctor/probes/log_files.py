@@ -8,9 +8,11 @@ all                         the file that --log-outputs or StandardOutput= names
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.probes.kubelet_events import read_probe_failure
 from backstay.doctor.vitals.log_events import EventKind
 from backstay.errors.unknown import Unknown
 from backstay.host import Host
@@ -22,7 +24,7 @@ from backstay.host.member.static_pod import ETCD_LOGS, POD_LOGS, read_pod_logs
 from backstay.host.probe import Probe
 from backstay.host.service_commands import show_log
 
-_LAST_END_SECONDS = 3.0
+_LAST_END_SECONDS = 5.0
 
 
 def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:
@@ -41,6 +43,9 @@ def with_last_end(facts: Facts, host: Host) -> Facts:
         return facts
     probes = Probes(_LAST_END_SECONDS)
     ended = probes.start("how etcd's container has ended", lambda: last_exit(host, etcd, ETCD))
+    if etcd.manifest is not None and facts.serves:
+        failure = probes.start("the kubelet's events", partial(read_probe_failure, facts)).result()
+        facts = replace(facts, probe_failure="" if isinstance(failure, Unknown) else failure)
     if etcd.manifest is not None and facts.kubelet_log is None:
         log = probes.start("the kubelet's journal", lambda: parse_log(KUBELET, host.journal(KUBELET))).result()
         facts = replace(facts, kubelet_log=None if isinstance(log, Unknown) else log)

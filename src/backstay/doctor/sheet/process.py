@@ -23,6 +23,8 @@ from backstay.text.times import age_text
 
 _PROBE_FAILED = "Probe failed"
 _ABOUT_ETCD = re.compile(r"\betcd\b")
+_ABOUT_API_SERVER = re.compile(r"status|mirror pod|\bevent\b", re.IGNORECASE)
+"""The kubelet names etcd's pod also if it only cannot report on it."""
 _KLOG_ORIGIN = re.compile(r"^.*?\S+\.go:\d+\] ")
 _ERROR_FIELD = re.compile(r'\b(?:err|output)="((?:[^"\\]|\\.)*)"')
 _POD_FIELDS = re.compile(r" (?:container|pod)=\S+")
@@ -56,7 +58,8 @@ def start_cells(member: Vitals) -> list[Cell]:
 def _is_unplanned(member: Vitals, facts: Facts) -> bool:
     """Whether anything shows that the restarts were not those of a person's upkeep."""
     is_probe_wrong = facts.installation is not None and _misses_etcd(facts.installation)
-    return bool(member.events(EventKind.CRASH)) or is_probe_wrong or _PROBE_FAILED in _kubelet_words(facts)
+    has_probe_failed = bool(facts.probe_failure) or _PROBE_FAILED in _kubelet_words(facts)
+    return bool(member.events(EventKind.CRASH)) or is_probe_wrong or has_probe_failed
 
 
 def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> CellDraft:
@@ -144,13 +147,19 @@ def _misses_etcd(etcd: Installation) -> bool:
 
 def _kubelet_words(facts: Facts) -> str:
     """The kubelet's last recent complaint about etcd; its last error of any kind if it does not run."""
+    if facts.probe_failure:
+        return f"kubelet: {quoted(facts.probe_failure)}"
     log = facts.kubelet_log
     if not isinstance(log, Log):
         return ""
     recent = log.since(facts.now - timedelta(seconds=SHORT_LIFE_SECONDS))
     if not facts.kubelet_runs:
         return f"kubelet: {quoted(recent.last_words)}" if recent.last_words else ""
-    about_etcd = [line for line in recent.lines if _ABOUT_ETCD.search(line) and "status" not in line.lower()]
+    return _complaint_about_etcd(recent)
+
+
+def _complaint_about_etcd(recent: Log) -> str:
+    about_etcd = [line for line in recent.lines if _ABOUT_ETCD.search(line) and not _ABOUT_API_SERVER.search(line)]
     probes = [line for line in about_etcd if _PROBE_FAILED in line]
     errors = [line for line in about_etcd if (level := KLOG.search(line)) is not None and level[1] in "EF"]
     telling = [line for line in errors if "CrashLoopBackOff" not in line and "connection refused" not in line]

@@ -317,4 +317,4 @@ def not_ready(facts: Facts, proof: Finding) -> Advice:
         look = suggest(READ_ONLY, "sudo tail -n 30 {}", server.log.place)
     else:
         look = service.pod_log(facts, API_SERVER)
-    return Decision("wait a minute if etcd has just started; else correct what the API server's log shows", look)
+    return Decision("wait a minute if etcd has just started; else correct what the API server reports", look)

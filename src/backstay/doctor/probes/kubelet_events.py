@@ -1,0 +1,52 @@
+"""Reads from etcd why the kubelet has ended etcd's static pod.
+
+At its default verbosity, the kubelet logs no failed probe. It only reports an Event, and the API server may not be ready yet to
+show that.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from backstay.doctor.facts import Facts
+from backstay.etcd.client import Client
+from backstay.etcd.messages.requests import prefix_end
+from backstay.host.logs import LONGEST, SHORT_LIFE_SECONDS, time_of
+from backstay.kube.safe_access import text
+from backstay.kube.values import JsonObject
+
+_KILLING = re.compile(r"failed (liveness|startup) probe")
+_MOST_EVENTS = 200
+
+
+def read_probe_failure(facts: Facts) -> str:
+    """As `probe_failure`, for the pod that kubeadm names after its member. Raises the errors of the call."""
+    from backstay.kube.decode import ValueDecoder
+    from backstay.kube.decode.plan import Plans
+    from backstay.kube.schema import shipped_table
+
+    if facts.options is None or facts.installation is None:
+        return ""
+    prefix = f"/registry/events/kube-system/etcd-{facts.installation.name}.".encode()
+    with Client(facts.options) as client:
+        items = client.kv.range(prefix, range_end=prefix_end(prefix), limit=_MOST_EVENTS, serializable=True).items
+    if not items:
+        return ""
+    table = shipped_table()
+    decoder = ValueDecoder(Plans(table, table.newest(), with_managed_fields=False))
+    return probe_failure((decoder.decode(item.value).json or {} for item in items), facts.now.timestamp())
+
+
+def probe_failure(events: Iterable[JsonObject], now: float) -> str:
+    """The message of the probe for which the kubelet has just ended the container; else empty. Pure.
+
+    Probes fail during each start too, so a failure counts only beside the kubelet's report of the end.
+    """
+    dated = sorted((time_of(text(event, "lastTimestamp")) or 0, text(event, "message")) for event in events)
+    messages = [message for time, message in reversed(dated) if now - time < SHORT_LIFE_SECONDS]
+    killing = next(filter(None, map(_KILLING.search, messages)), None)
+    if killing is None:
+        return ""
+    failures = (message for message in messages if message.lower().startswith(f"{killing[1]} probe failed"))
+    return next(failures, killing.string).replace('"', "")[:LONGEST]
