@@ -72,8 +72,12 @@ class Repository:
     def __init__(self, directory: Path, identity: X25519PrivateKey | None) -> None:
         self.directory, self.identity, self.keys = directory, identity, dict[str, bytes]()
         self.description, signer = self.document(directory / "backstay.json")
-        trust, other = self.document(max((directory / "trust").iterdir()))
-        require({signer, other} <= set(self.description["root"]), "a document is not signed by the root key")
+        roots = self.description["root"]
+        require(signer in roots, "a document is not signed by the root key")
+        for path in sorted((directory / "trust").iterdir()):
+            trust, signer = self.document(path)
+            require(signer in roots, "a document is not signed by the root key")
+            roots = [trust["root"]] if trust.get("features") else roots
         self.id: str = self.description["repository"]
         self.writers = {each["key"]: (each["revoked"], each.get("only_backs_up")) for each in trust["writers"]}
 
@@ -85,7 +89,9 @@ class Repository:
         public.verify(base64.b64decode(signature), b"backstay signed document 1\n" + body)
         fields = json.loads(body)
         require(fields["format"] in (1, 2), f"{path} has the newer format {fields['format']}")
-        require(not fields.get("features"), f"{path} needs the features {fields.get('features')}")
+        require(
+            fields.get("features", []) in ([], ["replaced-root"]), f"{path} needs the features {fields.get('features')}"
+        )
         return fields, key
 
     def lost_manifests(self, lineage: Path) -> set[int]:

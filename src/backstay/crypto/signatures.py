@@ -30,6 +30,7 @@ LARGEST_DOCUMENT = 16 << 20
 
 SEED_SIZE = 32
 _DOMAIN = b"backstay signed document 1\n"
+_COUNTERSIGNED = b"backstay countersigned document 1\n"
 _KEY_DIGITS = re.compile(r"[0-9a-f]{64}")
 _KEY_PLACE = slice(len('{"key":"'), len('{"key":"') + 64)
 
@@ -105,7 +106,7 @@ class SignedDocument:
 
 def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
     """The bytes of a document. The same fields and key always give the same bytes. Raises `DOCUMENT_TOO_LARGE`."""
-    body = json.dumps(fields, sort_keys=True, separators=(",", ":"), ensure_ascii=True, allow_nan=False).encode()
+    body = _body(fields)
     document = body + b"\n" + _signature_line(key.public, key.sign(_DOMAIN + body)) + b"\n"
     if len(document) > LARGEST_DOCUMENT:
         raise errors.DOCUMENT_TOO_LARGE.error(
@@ -113,6 +114,24 @@ def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
             why=f"the list of changes would have {len(document)} bytes; the limit is {LARGEST_DOCUMENT} bytes",
         )
     return document
+
+
+def countersignature(fields: Mapping[str, Any], key: SigningKey) -> str:
+    """The signature of a second key over `fields`, for a field of the same document: 128 hex digits."""
+    return key.sign(_COUNTERSIGNED + _body(fields)).hex()
+
+
+def is_countersigned(fields: Mapping[str, Any], key: str, signature: str) -> bool:
+    """Whether `signature` is the `countersignature` of `fields` by the owner of the public `key`."""
+    try:
+        _public_key(key).verify(bytes.fromhex(signature), _COUNTERSIGNED + _body(fields))
+    except (InvalidSignature, ValueError):
+        return False
+    return True
+
+
+def _body(fields: Mapping[str, Any]) -> bytes:
+    return json.dumps(fields, sort_keys=True, separators=(",", ":"), ensure_ascii=True, allow_nan=False).encode()
 
 
 def read_document(

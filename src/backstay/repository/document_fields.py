@@ -19,7 +19,9 @@ T = TypeVar("T")
 
 FORMAT_1 = 1
 NEWEST_FORMAT = 2
-FEATURES: frozenset[str] = frozenset()
+REPLACED_ROOT = "replaced-root"
+"""The feature of the trust documents from the one on that replaces the root key."""
+FEATURES = frozenset((REPLACED_ROOT,))
 """The features that this release supports."""
 LONGEST_DURATION = 1 << 36
 """In seconds. Such a duration can be added to any time of today."""

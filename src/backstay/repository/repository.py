@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from typing import Any, TypeAlias, TypeVar
@@ -18,7 +19,7 @@ from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.key_services import KeyServices
 from backstay.crypto.key_slots import LARGEST_SLOT, SlotIdentity, open_epoch, wrap_epoch
 from backstay.crypto.object_encryption import PLAIN_EPOCH, EpochId, EpochKey
-from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey
+from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey, read_document
 from backstay.errors.suggest import advice
 from backstay.repository import object_names
 from backstay.repository.damage_reports import DamageReports
@@ -27,7 +28,14 @@ from backstay.repository.document_fields import NEWEST_FORMAT, head_of
 from backstay.repository.lineage.signature_cache import CheckedManifests
 from backstay.repository.losses import Losses
 from backstay.repository.run.reader import missing
-from backstay.repository.trust.documents import Trust, TrustedRecipient, TrustedWriter, decode_trust, encode_trust
+from backstay.repository.trust.documents import (
+    Trust,
+    TrustedRecipient,
+    TrustedWriter,
+    decode_trust,
+    encode_trust,
+    require_description,
+)
 from backstay.runtime.quick_dataclass import dataclass
 
 Entropy = Callable[[int], bytes]
@@ -54,6 +62,10 @@ class Founding:
     root: SigningKey
     single_writer: bool = False
     format: int = NEWEST_FORMAT
+    other_roots: tuple[str, ...] = ()
+    """Public root keys of other repositories, which count in this one too."""
+    has_replaced_root: bool = False
+    """Whether `root` has replaced another key in the other repositories of its set-up. The trust documents then say so too."""
 
 
 class Repository:
@@ -87,6 +99,8 @@ class Repository:
         """Tells the user of a doubt that does not stop the command."""
         self.root_documents: dict[str, bytes] = {}
         """The description and the trust documents as they were read and checked, by name."""
+        self.trust_history: Sequence[Trust] = (trust,)
+        """All trust documents that were read, oldest first."""
         self._identities = tuple(identities)
         self._keys: dict[EpochId, EpochKey] = {}
         self._sought = 0
@@ -102,6 +116,30 @@ class Repository:
         return self.description.encryption is Encryption.SEALED
 
     @property
+    def roots(self) -> tuple[str, ...]:
+        """The public root keys that count now."""
+        return (self.trust.root,) if self.trust.root else self.description.root
+
+    @property
+    def former_roots(self) -> set[str]:
+        """The public root keys that were replaced."""
+        named = (trust.root for trust in self.trust_history if trust.root)
+        return {*self.description.root, *named}.difference(self.roots)
+
+    def is_signed_by(self, root: str) -> bool:
+        """Whether the owner of this public root key has created the repository, or has taken it over.
+
+        It proves nothing that the description lists a key: anybody can write a description.
+        """
+        description = self.root_documents.get(object_names.DESCRIPTION)
+        if (
+            description is not None
+            and read_document(description, object_names.DESCRIPTION, is_checked=True).key == root
+        ):
+            return True
+        return any(trust.root == root for trust in self.trust_history)
+
+    @property
     def format(self) -> int:
         """The format of new documents: that of the newest trust document. Older documents keep theirs."""
         return self.trust.format
@@ -113,6 +151,10 @@ class Repository:
     def add_key(self, key: EpochKey) -> None:
         """Remember the key of the current epoch, so that `key_of` returns it without an identity."""
         self._keys[key.id] = key
+
+    def add_identities(self, identities: Iterable[SlotIdentity]) -> None:
+        """Let these identities open epochs too."""
+        self._identities += tuple(identities)
 
     def key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
         """The key of an epoch; None in a plaintext repository. Raises `KEY_UNAVAILABLE`, which names the sealed object `where`."""
@@ -168,7 +210,25 @@ class Repository:
         """Read the trust documents again if the document `number` is newer than all documents that were read so far."""
         if number > max(self.trust.number, self._sought):
             self._sought = number
-            self.trust = _read_trust(self.store, self.description, self.root_documents)
+            self.read_trust()
+
+    def refresh_trust(self) -> None:
+        """Take the newest trust document. This needs one small request unless there is a new one."""
+        try:
+            self.store.stat(object_names.trust(self.trust.number + 1))
+        except errors.BlobNotFound:
+            return
+        self.read_trust()
+
+    def read_trust(self) -> None:
+        """Read the trust documents again. Raises `REPOSITORY_ROLLED_BACK` unless they continue those that were read before."""
+        documents = dict(self.root_documents)
+        history = _read_trust(self.store, self.description, documents)
+        if self.trust.sha256 and all(trust.sha256 != self.trust.sha256 for trust in history):
+            raise trust_rolled_back(self.trust.number, self.store.location)
+        self.root_documents = documents
+        self.trust_history = history
+        self.trust = history[-1]
 
     def fetch(self, name: str) -> bytes:
         """The content of a small object. Raises `OBJECT_MISSING`, or `OBJECT_DAMAGED` if the object is larger than any document."""
@@ -225,14 +285,16 @@ def create(
     if founding.encryption is Encryption.SEALED:
         require_recipients(founding.recipients)
     refuse_occupied(store)
-    description = Description(
-        entropy(16).hex(), now, founding.encryption, founding.single_writer, (founding.root.public,)
-    )
+    roots = tuple(dict.fromkeys((founding.root.public, *founding.other_roots)))
+    description = Description(entropy(16).hex(), now, founding.encryption, founding.single_writer, roots)
     trust = Trust(1, now, founding.writers, founding.recipients, format=founding.format)
+    described = encode_description(description, founding.root, founding.format)
+    if founding.has_replaced_root:
+        trust = replace(trust, root=founding.root.public, description=sha256_text(described))
     keep(Repository(store, description, trust, (), KeyServices({})))
     try:
         store.put(object_names.trust(1), encode_trust(trust, description.repository, "", founding.root))
-        store.put(object_names.DESCRIPTION, encode_description(description, founding.root, founding.format))
+        store.put(object_names.DESCRIPTION, described)
     except errors.BlobExists as problem:
         raise errors.REPOSITORY_EXISTS.error(
             "another program is creating a repository here", where=store.location
@@ -284,14 +346,23 @@ def open_repository(
             why="each repository has its own root key, and the root key found there differs from the one that this host has stored",
         )
     documents = {object_names.DESCRIPTION: data}
-    trust = _read_trust(store, description, documents)
-    repository = Repository(store, description, trust, identities, services or KeyServices({}))
+    history = _read_trust(store, description, documents)
+    repository = Repository(store, description, history[-1], identities, services or KeyServices({}))
     repository.root_documents = documents
+    repository.trust_history = history
     return repository
 
 
-def _read_trust(store: BlobStore, description: Description, documents: dict[str, bytes]) -> Trust:
-    """The newest trust document. The bytes of each valid one are added to `documents`."""
+def trust_rolled_back(number: int, location: str) -> errors.BackstayError:
+    """The error for the trust document `number`, which this host has read before."""
+    return errors.REPOSITORY_ROLLED_BACK.error(
+        f"version {number} of the repository's list of trusted hosts was deleted or replaced since this host last read it",
+        where=location,
+    )
+
+
+def _read_trust(store: BlobStore, description: Description, documents: dict[str, bytes]) -> list[Trust]:
+    """The trust documents, oldest first. The bytes of each valid one are added to `documents`."""
     numbers = sorted(filter(None, (object_names.trust_number(blob.name) for blob in store.list(object_names.TRUST))))
     if not numbers or numbers != list(range(1, len(numbers) + 1)):
         raise errors.CHAIN_BROKEN.error(
@@ -301,14 +372,19 @@ def _read_trust(store: BlobStore, description: Description, documents: dict[str,
             f"{', '.join(map(str, numbers[:20])) or 'none'}",
             next_step=advice(_RESTORE_OR_REPAIR),
         )
-    trust = None
+    history: list[Trust] = []
+    roots, previous = description.root, ""
     for number in numbers:
         data = read_all(store, object_names.trust(number), limit_bytes=LARGEST_DOCUMENT)
-        previous = trust.sha256 if trust is not None else ""
-        trust = decode_trust(data, number, description.repository, description.root, previous)
+        trust = decode_trust(data, number, description.repository, roots, previous)
         documents[object_names.trust(number)] = data
-    assert trust is not None
-    return trust
+        history.append(trust)
+        previous = trust.sha256
+        if trust.root:
+            roots = (trust.root,)
+    if object_names.DESCRIPTION in documents:  # the remains of a repository may lack it
+        require_description(history[-1], documents[object_names.DESCRIPTION])
+    return history
 
 
 def refuse_occupied(store: BlobStore) -> None:

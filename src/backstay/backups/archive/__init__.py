@@ -7,7 +7,6 @@ batch_writer   writes these changes as batches
 spool          keeps the batches on this host
 uploader       copies the batches and their `key_slots` to the repository, and replaces those that the storage loses
 other_hosts    finds the batches of another host, to which a timer leaves the archive
-trust          notices new writers and recipients
 root_backup    the last backup of this host, which the batches continue
 daily_backup   makes a backup if nobody else has made one for a day
 store_keys     ends the history if the last backup does not name the key of a newer value

@@ -14,7 +14,6 @@ from backstay.backups.archive.intervals import Intervals
 from backstay.backups.archive.root_backup import End, Root, end_of, forget_roots_before, newest_root, read_roots
 from backstay.backups.archive.spool import Entry, Spool
 from backstay.backups.archive.store_keys import lacks_keys
-from backstay.backups.archive.trust import refresh_trust
 from backstay.backups.archive.uploader import Sender
 from backstay.backups.create.create import trusted_key
 from backstay.backups.create.host_state import WriterState
@@ -160,7 +159,7 @@ class Cutter:
         """
         if self._sender.held is None and self._repository.trust.number == self._trust:
             return
-        refresh_trust(self._repository)  # this host may have got its new key a moment ago
+        self._repository.refresh_trust()  # this host may have got its new key a moment ago
         number = self._repository.trust.number
         trusted_key(self._repository, self._state)
         self._state.see_trust(self._repository)

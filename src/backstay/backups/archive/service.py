@@ -22,7 +22,6 @@ from backstay.backups.archive.follower import Follower, FollowerStatus, Interval
 from backstay.backups.archive.member_reader import Members
 from backstay.backups.archive.root_backup import archive_directory, newest_root
 from backstay.backups.archive.spool import MOST_BYTES, Spool
-from backstay.backups.archive.trust import refresh_trust
 from backstay.backups.archive.uploader import Sender
 from backstay.backups.assessment.checks import changed_keys
 from backstay.backups.companions.paths import ENCRYPTION
@@ -154,7 +153,7 @@ class _Backups:
             self._make(BackupOptions())
 
     def _make(self, options: BackupOptions) -> str:
-        refresh_trust(self.repository)
+        self.repository.refresh_trust()
         trusted_key(self.repository, self.state)  # first, because reading the cluster may take minutes
         target = BackupTarget(self.repository, self.state, self.job.settings, self.clock, self.entropy)
         options = replace(options, taken=self.clock.now())

@@ -19,7 +19,6 @@ from backstay import errors
 from backstay.backups.archive.key_slots import create_slots, restore_slots
 from backstay.backups.archive.spool import Entry, Spool
 from backstay.backups.archive.storage_requests import size_in, sizes_in, store_again, store_new
-from backstay.backups.archive.trust import refresh_trust
 from backstay.crypto.object_encryption import EpochId
 from backstay.errors.suggest import advice
 from backstay.repository.repository import Repository
@@ -132,7 +131,7 @@ class Sender(Closing):
                 self._check()
             if not self.waiting():
                 return
-            refresh_trust(self._repository)
+            self._repository.refresh_trust()
             with self.sending:
                 entry = next(iter(self.waiting()), None)
                 self.held = entry if entry is not None and self._spool.is_outdated(entry) else None
@@ -165,7 +164,7 @@ class Sender(Closing):
         sizes = sizes_in(self._repository.store, [entry.name for entry in entries])
         listed = time.monotonic() - began
         if self._has_checked:  # before that, the repository was just opened
-            refresh_trust(self._repository)
+            self._repository.refresh_trust()
         self._has_checked = True
         self._sent = _sent_of(entries, self._sent | sizes.keys())
         sent = [entry for entry in entries if entry.name in self._sent]

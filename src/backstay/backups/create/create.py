@@ -297,6 +297,7 @@ def _write(
     if memory is not None and lineage_of(found.interrupted) not in ("", memory.lineage):
         memory = None  # a killed run has left that lineage
     draft = _draft(target, content, found, options, has_memory=memory is not None)
+    repository.refresh_trust()  # a key that was replaced during the snapshot must not be the only one that opens it
     epoch = state.epoch(repository, now, entropy)
     # A new day makes no extra backup a full one, after which this host would drop the key of last night's backup.
     rule = replace(options.rule, kept_epochs=state.kept_epochs(repository) if options.is_extra else ())

@@ -55,10 +55,11 @@ from backstay.repository.points.writer_state import (
     decode_revision,
     encode_memory,
 )
-from backstay.repository.repository import Entropy, Repository, new_epoch
+from backstay.repository.repository import Entropy, Repository, new_epoch, trust_rolled_back
 
 if TYPE_CHECKING:  # commands that only read a repository do not load it
     from backstay.history.last_backups import LastBackup, LastBackups
+    from backstay.repository.lineage.catalogue import Catalogue
 
 _POINT = re.compile(rf"point-.+-{object_names.LINEAGE}-[0-9]{{16}}")
 _SEEN = re.compile(rf"seen-({object_names.LINEAGE})-([0-9]{{16}})")
@@ -383,19 +384,23 @@ class WriterState:
                 yield found[1], int(found[2]), data.decode("ascii", "replace").strip()
 
     def _require_trust(self, repository: Repository) -> None:
-        """Raise if the newest trust document was removed.
+        """Raise if a trust document that this host has seen was removed or replaced.
 
-        An older one may still list a writer that has been revoked since, or a recipient that has been removed.
+        An older one may still list a writer that has been revoked since, or a recipient that has been removed. And with a root key
+        that was replaced, somebody can write any number of other documents in its place.
         """
-        trust = repository.trust
+        hashes = {trust.number: trust.sha256 for trust in repository.trust_history}
         for path in self._files(_TRUST):
             number, seen = int(path.name[-16:]), (self._read(path) or b"").decode("ascii", "replace").strip()
-            if number > trust.number or (number == trust.number and seen != trust.sha256):
-                raise errors.REPOSITORY_ROLLED_BACK.error(
-                    f"version {number} of the repository's list of trusted hosts was deleted or replaced since this host "
-                    "last read it",
-                    where=repository.store.location,
-                )
+            if number > repository.trust.number or hashes.get(number, seen) != seen:
+                raise trust_rolled_back(number, repository.store.location)
+
+    def see_new_root(self, repository: Repository) -> None:
+        """Remember a replaced root key at once, if this host knows the repository. Its next backup may be days away."""
+        note = self._directory / f"trust-{repository.trust.number:016d}"
+        with contextlib.suppress(OSError, errors.BackstayError):  # a command that only reads must work on a full disk
+            if repository.trust.root and self._directory.is_dir() and not note.exists():
+                self.see_trust(repository)
 
     def see_trust(self, repository: Repository) -> None:
         """Remember the trust document that a backup uses. Raises `REPOSITORY_ROLLED_BACK` if it is older than the last one."""
@@ -566,6 +571,14 @@ class StateOfCopy(WriterState):
         destination = f"{self._original.directory.name} {self.directory.name}"
         state = self._original.directory.parent
         return LastBackups(state, cluster, destination, self._disk, inherit=lambda: self._last_copied(cluster))
+
+    def see_copy(self, source: WriterState, catalogue: Catalogue) -> None:
+        """Remember the newest backups of the copy. If they are missing later, somebody has rolled the copy back."""
+        for lineage in catalogue.lineages:
+            if lineage.head is not None:
+                self.see(lineage.head)
+        with contextlib.suppress(errors.BackstayError):  # then one backup more stays in the copy, if it ever takes over
+            self.remember_copied(source, catalogue.points)
 
     def remember_copied(self, source: WriterState, points: Sequence[Manifest]) -> None:
         """Keep the fingerprint of the last of `points` that this host has made, so that the copy can get a proof for it."""

@@ -26,7 +26,7 @@ from backstay.repository.lineage.manifest import Manifest, decode_manifest
 from backstay.repository.losses import Losses, ManifestRange
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
-from backstay.repository.trust.documents import Trust, TrustedWriter, decode_trust
+from backstay.repository.trust.documents import Trust, TrustedWriter, decode_trust, require_description
 
 
 def open_remains(
@@ -81,8 +81,10 @@ def _description(
             single_writer=False,
             root=roots,
         )
-    description = decode_description(read_all(store, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT))
-    if set(roots).isdisjoint(description.root):
+    data = read_all(store, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)
+    description = decode_description(data)
+    require_description(trust, data)
+    if set(roots).isdisjoint((*description.root, trust.root)):
         raise errors.SIGNING_KEY_INVALID.error(
             "the recovery kit belongs to another repository",
             where=store.location,
@@ -101,7 +103,13 @@ def _newest_trust(store: BlobStore, repository_id: str, roots: tuple[str, ...]) 
     if document is None and number == 1:
         return None
     previous = str(document.fields.get("previous")) if document is not None else ""
-    return decode_trust(read_all(store, name, limit_bytes=LARGEST_DOCUMENT), number, repository_id, roots, previous)
+    data = read_all(store, name, limit_bytes=LARGEST_DOCUMENT)
+    if document is not None and document.fields.get("root") in roots:
+        # The document that introduces a root key has the old one as its signer. `decode_trust` checks the new key's signature.
+        trust = decode_trust(data, number, repository_id, (document.key,), previous)
+        if trust.root in roots:
+            return trust
+    return decode_trust(data, number, repository_id, roots, previous)
 
 
 def _assumed_trust(store: BlobStore, repository_id: str) -> Trust:

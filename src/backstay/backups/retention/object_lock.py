@@ -84,7 +84,11 @@ def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Pol
     if store.features().locks is Answer.NO:
         return Locked(is_supported=False)
     due: dict[str, datetime] = {}
-    for name, (start, given, until) in _spans(points, policy).items():
+    spans = _spans(points, policy)
+    for listed, span in list(spans.items()):
+        for name in _present_slots(repository, listed):
+            spans.setdefault(name, span)
+    for name, (start, given, until) in spans.items():
         if until <= now or given - now >= LEAST_LEFT * (until - start):
             continue
         try:
@@ -171,9 +175,17 @@ def _root_documents(repository: Repository) -> tuple[str, ...]:
     return (object_names.DESCRIPTION, *map(object_names.trust, range(1, repository.trust.number + 1)))
 
 
+def _present_slots(repository: Repository, listed: str) -> list[str]:
+    """If `listed` is a slot: those of its epoch for today's recipients. A manifest lists only the slots of its own time."""
+    if (epoch := object_names.slot_epoch(listed)) is None:
+        return []
+    return [object_names.slot(epoch, recipient.id, recipient.type) for recipient in repository.trust.recipients]
+
+
 def _lock_whole(repository: Repository, points: Sequence[Manifest], until: datetime) -> int:
     """Lock everything that a restore of `points` needs. A missing object is left to verification."""
-    files = (file.name for point in points for file in point.objects)
+    files = [file.name for point in points for file in point.objects]
+    files += [name for listed in files for name in _present_slots(repository, listed)]
     count = 0
     for name in dict.fromkeys((*_root_documents(repository), *files, *(point.where for point in points))):
         with suppress(errors.BlobNotFound):

@@ -12,7 +12,7 @@ from backstay.crypto.signatures import read_document
 from backstay.repository.document_fields import Fields, open_document
 from backstay.repository.repository import Repository
 
-_INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong)
+INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong)
 
 
 class Dated(Protocol):
@@ -66,6 +66,6 @@ def read_notes(
             key, note = decoded()
             if note is not None and signer(repository, key) is not None:  # it may be revoked since it was decoded
                 found.append((blob_name, note))
-        except _INVALID:
+        except INVALID:
             pass
     return tuple(sorted(found, key=lambda entry: entry[1].time))

@@ -151,7 +151,7 @@ _NOT_OPENED = (
 
 def _signer(repository: Repository, key: str) -> str | None:
     """The label of the owner if `key` is the root key or the key of a trusted writer; None for every other key."""
-    if key in repository.description.root:
+    if key in repository.roots:
         return "the root key"
     return writer(repository, key)
 

@@ -63,7 +63,7 @@ class _Signed(NamedTuple):
 
 def _signer(repository: Repository, key: str) -> str | None:
     writer = repository.trust.writer(key)
-    return key if key in repository.description.root or (writer is not None and writer.revoked is None) else None
+    return key if key in repository.roots or (writer is not None and writer.revoked is None) else None
 
 
 def _may_decide(repository: Repository, key: str) -> bool:

@@ -59,7 +59,7 @@ def countersign(repository: Repository, root: SigningKey, *, now: datetime, entr
 
 
 def _signer(repository: Repository, key: str) -> str | None:
-    if key in repository.description.root:
+    if key in repository.roots:
         return "root"
     writer = repository.trust.writer(key)
     return writer.label if writer is not None and writer.maintains else None

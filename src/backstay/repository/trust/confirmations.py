@@ -87,7 +87,7 @@ def _limits(writer: TrustedWriter) -> dict[str, int]:
 
 
 def _root(repository: Repository, key: str) -> str | None:
-    return "root" if key in repository.description.root else None
+    return "root" if key in repository.roots else None
 
 
 def _decode(fields: Fields, _: str) -> _Confirmation:

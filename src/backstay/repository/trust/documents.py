@@ -3,6 +3,9 @@
 The root key is needed only to change trust, so it can be kept offline. The newest document counts. Each document contains the
 SHA-256 of the previous document, so a missing or replaced document is detected.
 
+A document can name a new root key, which signs all later ones. The new key signs that document too. Otherwise somebody with the
+old key could put the new key's name under a list of their own.
+
 Every writer may maintain, unless a document restricts some writers to backups. The format of the newest document is the format
 of the repository.
 """
@@ -12,18 +15,26 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import field, replace
 from datetime import datetime
 from typing import Any
 
 from backstay import errors
 from backstay.crypto.key_slots import AGE, PassphraseRule, recipient_id
 from backstay.crypto.object_encryption import damaged
-from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.crypto.signatures import (
+    SignedDocument,
+    SigningKey,
+    countersignature,
+    is_countersigned,
+    read_document,
+    sign_document,
+)
 from backstay.repository import format_1, object_names
-from backstay.repository.document_fields import FORMAT_1, Fields, head_of, open_document, time_text
+from backstay.repository.document_fields import FORMAT_1, REPLACED_ROOT, Fields, head_of, open_document, time_text
 from backstay.runtime.quick_dataclass import dataclass
 
+_ROOT_SIGNATURE = "root_signature"
 _LONGEST_LABEL = 100
 _LABEL = re.compile(rf"[^\x00-\x1f\x7f]{{1,{_LONGEST_LABEL}}}")
 
@@ -83,6 +94,10 @@ class Trust:
     recipients: tuple[TrustedRecipient, ...]
     sha256: str = field(default="", compare=False)
     format: int = FORMAT_1
+    root: str = ""
+    """The public key that has replaced the root keys of the description; empty if none has."""
+    description: str = ""
+    """With `root`, the SHA-256 of the description. The old root key could sign another one, which switches the encryption off."""
 
     @property
     def has_roles(self) -> bool:
@@ -104,23 +119,29 @@ def require_label(label: str) -> str:
     return label
 
 
-def encode_trust(trust: Trust, repository: str, previous: str, root: SigningKey) -> bytes:
-    """The signed document. `previous` is the SHA-256 of the previous trust document, empty for the first."""
+def encode_trust(
+    trust: Trust, repository: str, previous: str, root: SigningKey, new_root: SigningKey | None = None
+) -> bytes:
+    """The signed document. `previous` is the SHA-256 of the previous trust document, empty for the first.
+
+    `new_root` is the key of `trust.root`, in the document that introduces it.
+    """
     head = head_of("trust", repository, trust.format)
     if trust.format == FORMAT_1 and trust.has_roles:
         head["format"] = format_1.TRUST_WITH_ROLES
     with_roles = head["format"] != FORMAT_1
-    return sign_document(
-        head
-        | {
-            "number": trust.number,
-            "previous": previous,
-            "time": time_text(trust.time),
-            "writers": [_writer_fields(writer, with_role=with_roles) for writer in trust.writers],
-            "recipients": [_recipient_fields(recipient) for recipient in trust.recipients],
-        },
-        root,
-    )
+    fields = head | {
+        "number": trust.number,
+        "previous": previous,
+        "time": time_text(trust.time),
+        "writers": [_writer_fields(writer, with_role=with_roles) for writer in trust.writers],
+        "recipients": [_recipient_fields(recipient) for recipient in trust.recipients],
+    }
+    if trust.root:
+        fields |= {"features": [REPLACED_ROOT], "root": trust.root, "description": trust.description}
+    if new_root is not None:
+        fields[_ROOT_SIGNATURE] = countersignature(fields, new_root)
+    return sign_document(fields, root)
 
 
 def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...], previous: str) -> Trust:
@@ -150,8 +171,36 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
         hashlib.sha256(data).hexdigest(),
         fields.format,
     )
+    if trust.format != FORMAT_1 and REPLACED_ROOT in document.fields.get("features", ()):
+        trust = replace(
+            trust, root=_root(document, fields), description=fields.text("description", object_names.SHA256)
+        )
     fields.finish()
     return trust
+
+
+def require_description(trust: Trust, description: bytes) -> None:
+    """Raise `SIGNATURE_WRONG` if `trust` names another description."""
+    if trust.root and trust.description != hashlib.sha256(description).hexdigest():
+        raise errors.SIGNATURE_WRONG.error(
+            f"`{object_names.DESCRIPTION}` was changed after the recovery kit was replaced",
+            where=object_names.DESCRIPTION,
+            next_step="find out who can write to the storage, and use another copy of the repository",
+        )
+
+
+def _root(document: SignedDocument, fields: Fields) -> str:
+    """The root key that the document names. Raises `SIGNATURE_WRONG` unless that key has signed it."""
+    root = fields.text("root", object_names.SHA256)
+    if root == document.key:
+        return root
+    signed = dict(document.fields)
+    signature = signed.pop(_ROOT_SIGNATURE, "")
+    if not is_countersigned(signed, root, str(signature)):
+        raise errors.SIGNATURE_WRONG.error(
+            f"`{fields.where}` names a new root key, which has not signed it", where=fields.where
+        )
+    return root
 
 
 def _writer_fields(writer: TrustedWriter, *, with_role: bool) -> dict[str, Any]:

@@ -11,11 +11,13 @@ open earlier copies of the repository. They cannot open backups of the next epoc
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 
 from backstay import errors
+from backstay.blobs.interface import Answer
 from backstay.crypto.object_encryption import EpochId
 from backstay.repository import object_names
-from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedRecipient
@@ -72,6 +74,13 @@ def slot_names(repository: Repository) -> list[str]:
     ]
 
 
+def require_all_trust(catalogue: Catalogue) -> None:
+    """Raise `REPOSITORY_ROLLED_BACK` if a backup names a trust document that is missing."""
+    for problem in catalogue.damage:
+        if problem.kind is errors.REPOSITORY_ROLLED_BACK:
+            raise problem
+
+
 def plan_rewrap(
     repository: Repository, recipients: Sequence[TrustedRecipient], *, remove_stale: bool = True
 ) -> RewrapPlan:
@@ -81,9 +90,7 @@ def plan_rewrap(
     document does not name them.
     """
     if remove_stale:
-        for problem in read_catalogue(repository).damage:
-            if problem.kind is errors.REPOSITORY_ROLLED_BACK:
-                raise problem
+        require_all_trust(read_catalogue(repository))
     there = slot_names(repository)
     present = set(there)
     trusted = {recipient.id for recipient in recipients}
@@ -107,10 +114,23 @@ def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None =
             if key is not None:
                 put_once(repository.store, slot.name, repository.wrap(key, slot.recipient))
                 added += 1
+                _lock_like_others(repository, slot)
         except _NOT_WRAPPED as problem:
             failures.append((slot, problem))
     removed, kept = _remove(repository, plan.stale)
     return Rewrapped(added, removed, tuple(kept), tuple(failures))
+
+
+def _lock_like_others(repository: Repository, slot: MissingSlot) -> None:
+    """A locked backup is safe only while the slots of the present keys are locked too."""
+    store = repository.store
+    if store.features().locks is Answer.NO:
+        return
+    with suppress(errors.LockUnsupported, errors.StorageDenied):  # such credentials have locked no other slot either
+        others = store.list(f"{object_names.KEYS}{slot.epoch}/")
+        until = max(filter(None, (store.locked_until(blob.name) for blob in others)), default=None)
+        if until is not None and until > store.stat(slot.name).modified:
+            store.lock(slot.name, until)
 
 
 def _remove(repository: Repository, stale: Sequence[str]) -> tuple[int, list[str]]:

@@ -1,6 +1,6 @@
 """Changes the trusted writers and recipients of a repository, by a new trust document that the root key signs.
 
-    put_trust           replaces recipients or writers, or switches the format
+    put_trust           replaces recipients, writers or the root key, or switches the format
     plan_revocation     revokes a writer, and lists the points that no longer count
     with_maintainers    selects the writers that may maintain; all other writers may only back up
 
@@ -17,10 +17,11 @@ from datetime import datetime
 from backstay import errors
 from backstay.crypto.signatures import SigningKey
 from backstay.repository import object_names
+from backstay.repository.document_fields import NEWEST_FORMAT
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import BACKUP, Manifest
-from backstay.repository.repository import Repository, require_recipients
+from backstay.repository.repository import Repository, require_recipients, sha256_text
 from backstay.repository.trust.documents import Trust, TrustedRecipient, TrustedWriter, encode_trust, require_label
 
 
@@ -32,8 +33,9 @@ def put_trust(
     writers: Sequence[TrustedWriter] | None = None,
     recipients: Sequence[TrustedRecipient] | None = None,
     format: int | None = None,
+    new_root: SigningKey | None = None,
 ) -> Trust:
-    """Store the next trust document with the given writers, recipients and format. Open the repository again afterwards.
+    """Store the next trust document with the given writers, recipients, format and root key. Open the repository again afterwards.
 
     Raises `SIGNING_KEY_INVALID` if `root` is not the root key, `RECIPIENTS_TOO_FEW`, `USAGE` for a new label that is not valid,
     and `COMMIT_LOST` when somebody else changed the trust meanwhile.
@@ -48,11 +50,15 @@ def put_trust(
         recipients=before.recipients if recipients is None else tuple(recipients),
         format=format or before.format,
     )
+    if new_root is not None:
+        description = sha256_text(repository.root_documents[object_names.DESCRIPTION])
+        # Format 1 has no features.
+        after = replace(after, root=new_root.public, description=description, format=NEWEST_FORMAT)
     if repository.is_sealed:
         require_recipients(after.recipients)
     for label in _labels(after) - _labels(before):
         require_label(label)
-    document = encode_trust(after, repository.id, before.sha256, root)
+    document = encode_trust(after, repository.id, before.sha256, root, new_root)
     if not put_once(repository.store, object_names.trust(after.number), document):
         raise errors.COMMIT_LOST.error(
             "nothing was changed, because somebody else changed the hosts or recipients of the repository at the same time",
@@ -68,7 +74,13 @@ def _labels(trust: Trust) -> set[str]:
 
 def require_root(repository: Repository, root: SigningKey) -> None:
     """Raise `SIGNING_KEY_INVALID` unless `root` may change whom the repository trusts."""
-    if root.public not in repository.description.root:
+    if root.public in repository.former_roots:
+        raise errors.SIGNING_KEY_INVALID.error(
+            "the given recovery kit was replaced, and grants nothing any more",
+            where=repository.store.location,
+            next_step="give the new recovery kit with --root-key FILE",
+        )
+    if root.public not in repository.roots:
         raise errors.SIGNING_KEY_INVALID.error(
             "the given key is not the root key of this repository",
             where=repository.store.location,
