@@ -437,4 +437,4 @@ def test_the_removal_of_a_reader_names_the_repositories_that_still_have_it(site:
     reader = identity_of(b"\6" * 32).public
     kit = site.hosts.key.with_name("recovery-near.txt")
     site.type(f"recipient add near audit {reader} --only-new --root-key {kit}")
-    assert "repeat it for far" in site.type(f"recipient remove near audit --root-key {kit}")
+    assert "leave out that name to include far" in site.type(f"recipient remove near audit --root-key {kit}")

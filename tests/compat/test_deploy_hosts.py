@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import shlex
 import shutil
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -14,23 +12,14 @@ from backstay.cli.app import run
 from backstay.remote.hosts import connect
 from backstay.remote.recovery.new_backups import start_new_backups
 from backstay.remote.ssh import Caller
-from backstay.resolve.repositories import read_root_key
+from backstay.resolve.kits import read_kit_file
 from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentReporter
 from backstay.testing import Etcd
 from tests.support.hosts.laptop import Laptop
+from tests.support.hosts.unit_runner import backstay_with_unit_runner
 
-WITH_UNIT_RUNNER = f"""
-import os, sys
-sys.path.append({str(Path(__file__).parents[2])!r})
-from backstay.cli.app import run
-from backstay.remote import deployment
-from tests.support.hosts.unit_runner import UnitRunner
-deployment._systemd = lambda root: UnitRunner(root / "etc/systemd/system")
-sys.argv[0] = "__main__.py"
-sys.exit(run(sys.argv[1:], os.environ))
-"""
 DEPLOY = ("deploy", "systemd", "--start")
 
 
@@ -44,7 +33,7 @@ def laptop(tmp_path: Path, etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> Lapto
         run(["config", "init", "--to", "near"], {**etcd.environment, "BACKSTAY_STATE_DIR": str(tmp_path / "state")})
         == 0
     )
-    laptop.install("backstay", f'exec {shlex.join((sys.executable, "-c", WITH_UNIT_RUNNER))} "$@"')
+    laptop.install("backstay", backstay_with_unit_runner())
     return laptop
 
 
@@ -58,7 +47,7 @@ def test_one_command_sets_up_all_hosts_adds_a_replaced_one_and_spreads_a_change(
     assert all("saved to 1 of 1" in "".join(output) for output in column(first, "output"))
     kit = (laptop.home / "recovery-near.txt").rename(tmp_path / "safe.txt")
     sent = laptop.sent_to("cp1")
-    assert read_root_key(kit).as_text() not in sent
+    assert read_kit_file(kit).keys.root.as_text() not in sent
     assert "AGE-SECRET" not in sent
 
     assert not laptop.json(*DEPLOY)["changed"]

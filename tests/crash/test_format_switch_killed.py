@@ -12,7 +12,7 @@ from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.sample_repository import small_history
 from tests.support.commands.repository_cli import RepositoryCli, files_in
 
-PROGRAM = Path(__file__).with_name("switch_then_die.py")
+PROGRAM = Path(__file__).with_name("command_then_die.py")
 
 
 def test_a_killed_switch_loses_nothing_and_can_be_repeated(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -25,7 +25,10 @@ def test_a_killed_switch_loses_nothing_and_can_be_repeated(tmp_path: Path, capsy
     cli.back_up(cluster)
     cluster.put(b"after", b"the kill")
     before = files_in(cli.place)
-    subprocess.run([sys.executable, PROGRAM, cli.directory], check=True)
+    subprocess.run(
+        [sys.executable, PROGRAM, cli.directory, "repair", "./place", "--upgrade-format", "--root-key", "kit.txt"],
+        check=True,
+    )
     formats = set()
     for host in tmp_path.glob("killed-*"):
         cli.place = host / "place"

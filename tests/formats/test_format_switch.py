@@ -5,14 +5,12 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from backstay.blobs.local import LocalStore
-from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.record.segments import read_records
@@ -21,12 +19,13 @@ from backstay.runtime.clock import SystemClock
 from tests.support.backups.retention_options import ALLOWED, HURRIED
 from tests.support.backups.sample_repository import Cluster, small_history
 from tests.support.commands.repository_cli import RepositoryCli, files_in
+from tests.support.samples.adopted_repository import golden_host, restored_hashes
 from tests.support.samples.released_program import RELEASES, ROOT, ReleasedProgram
-from tools.tar_files import extract_all
 
 DATA = ROOT / "tests/data"
 OF_FORMAT_2 = (
     "format-2.tar.xz",
+    "replaced-kit.tar.xz",
     "three-hosts-96b878ad.tar.xz",
     "three-hosts-0191edaa.tar.xz",
     "timer-archive-0191edaa.tar.xz",
@@ -39,48 +38,6 @@ GOLDEN = sorted(
 )
 OF_FORMAT_1 = RELEASES[-8:]
 SWEEP = ("--grace", "0", "--allow-many")
-
-
-def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
-    """A new host that was admitted to a golden repository."""
-    golden = directory / "golden"
-    with tarfile.open(archive) as packed:
-        extract_all(packed, golden)
-    if (golden / "format-1").exists():
-        golden /= "format-1"
-    cli = RepositoryCli(directory, capsys)
-    cli.place = next(golden / name for name in ("place", "near", "sealed") if (golden / name).exists())
-    cli.key = next(
-        golden / name for name in ("operator.key", "safe/operator.key", "identity") if (golden / name).exists()
-    )
-    root = SigningKey(bytes(32))
-    replace_root_key(cli.place, root)
-    cli.kit.write_text(root.as_text())
-    cli.json("admit", cli.place, "--root-key", cli.kit, "--writer", "today")
-    return cli
-
-
-def replace_root_key(place: Path, root: SigningKey) -> None:
-    """Most golden data has no recovery kit. So sign the documents of the root key again; no other file depends on their bytes."""
-    previous = ""
-    for path in (*sorted(place.glob("trust/*")), place / "backstay.json", *place.glob("confirmations/*")):
-        fields = dict(read_document(path.read_bytes(), path.name).fields)
-        if "previous" in fields:
-            fields["previous"] = previous
-        if "root" in fields:
-            fields["root"] = [root.public]
-        path.unlink()
-        path.write_bytes(sign_document(fields, root))
-        previous = sha256_text(path.read_bytes())
-
-
-def restored_hashes(cli: RepositoryCli, place: Path) -> dict[str, str]:
-    hashes = {}
-    target = cli.directory / "restored.db"
-    for point in cli.json("list", place):
-        hashes[point["id"]] = cli.json("restore", place, "--at", point["id"], "--to", target, "-i", cli.key)["sha256"]
-        target.unlink()
-    return hashes
 
 
 def meaning(cli: RepositoryCli, place: Path) -> dict[str, Any]:

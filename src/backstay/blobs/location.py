@@ -42,6 +42,13 @@ if TYPE_CHECKING:
     from backstay.blobs.sftp.store import SftpStore
 
 SCHEMES = ("file", "s3", "az", "gs", "sftp")
+USUAL_CREDENTIALS = {
+    "s3": ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+    "az": ("AZURE_STORAGE_KEY",),
+    "gs": ("GOOGLE_APPLICATION_CREDENTIALS",),
+    "sftp": ("BACKSTAY_SFTP_PASSWORD",),
+}
+"""The usual variables by scheme. docs/reference/storages.md lists all variables."""
 _PARAMETERS = {
     "s3": {"endpoint", "region", "path-style", "allow-http", "checksum", "lock", "ca", "sse", "sse-key"},
     "az": {"account", "endpoint", "allow-http", "ca"},

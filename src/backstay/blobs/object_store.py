@@ -226,6 +226,14 @@ class ObjectBlobStore:
                 blobs.append(Blob(name, size, modified))
         return sorted_by_name(blobs)
 
+    def folders(self, above: str = "") -> Sequence[str]:
+        """The names of the folders directly in the folder `above`, each with `above` and a slash before it."""
+        try:
+            found = obstore.list_with_delimiter(self._bucket, (self._above + above).rstrip("/") or None)
+        except (BaseError, FileNotFoundError) as problem:
+            raise self._error(problem, "") from problem
+        return sorted(path.removeprefix(self._above) for path in found["common_prefixes"])
+
     def _objects(self, folder: str, after: str) -> Iterator[tuple[str, int, datetime]]:
         """(path, size, time) of the objects in a folder of the bucket. Those up to the path `after` may be left out."""
         try:

@@ -7,6 +7,7 @@ particular command appears here.
 
 from __future__ import annotations
 
+import copy
 import importlib
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -20,7 +21,7 @@ from backstay import errors
 from backstay.cli import help_page
 from backstay.cli.advice_context import caller_shell, keeping_options, naming_subjects
 from backstay.cli.arguments import check_new_paths, check_words, overridden, with_home
-from backstay.cli.command_table import ALONE, WRITES, CommandRow, Section
+from backstay.cli.command_table import ALONE, RARE, WRITES, CommandRow, Section
 from backstay.cli.early_options import readings, split_line
 from backstay.cli.exit_codes import ExitStatuses, etcd_statuses
 from backstay.cli.grammar import (
@@ -324,7 +325,9 @@ class LazyGroup(click.Group):
         """A group with too many commands for one page lists only their names."""
         below = self.below()
         if len(below) <= _MOST_DESCRIBED:
-            self.format_full_help(ctx, formatter)
+            usual = copy.copy(self)
+            usual.entries = [entry for entry in self.entries if entry.path not in RARE]
+            usual.format_full_help(ctx, formatter)
             return
         self.format_usage(ctx, formatter)
         self.format_help_text(ctx, formatter)

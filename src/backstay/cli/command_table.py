@@ -61,6 +61,9 @@ GROUPS: dict[str, str] = {
 ALONE: dict[str, str] = {"lab": "list"}
 """The command that a group runs if the user types only the name of the group. Other groups then show their help."""
 
+RARE = frozenset(("recipient rewrap", "recipient rotate"))
+"""The commands that only --help-all lists, because other commands include their usual work."""
+
 WRITES: dict[str, tuple[str, ...]] = {
     "init": ("repository", "--new-identity", "--recovery-kit"),
     "restore": ("--to", "--companions", "--wal-dir"),
@@ -72,6 +75,7 @@ WRITES: dict[str, tuple[str, ...]] = {
     "report": ("--html",),
     "config init": ("file", "--to", "--keys", "--metrics-dir"),
     "config add": ("--to", "--keys"),
+    "recipient replace": ("--keys",),
     "snapshot save": ("file",),
     "snapshot rotate": ("location", "--copy-to"),
     "snapshot salvage": ("--to",),
@@ -157,9 +161,10 @@ TABLE: tuple[CommandRow, ...] = (
         ("recipient list", "List who can read a repository's backups", "recipient:list_recipients"),
         ("recipient test", "Prove that an identity opens the backups", "recipient_test"),
         ("recipient add", "Let another person or service read the backups", "recipient:add"),
-        ("recipient remove", "Stop a person or service from reading new backups", "recipient:remove"),
+        ("recipient remove", "Take the access of a person or service away", "recipient:remove"),
+        ("recipient replace", "Make a new recovery kit and keys, and void the old ones", "recipient_replace"),
         ("recipient rewrap", "Apply changed recipients to older backups too", "recipient:rewrap_older"),
-        ("recipient rotate", "Change the keys of a repository now", "recipient:rotate"),
+        ("recipient rotate", "Change the keys of the hosts now", "recipient:rotate"),
     ),
     *_section(
         Section.SNAPSHOTS,

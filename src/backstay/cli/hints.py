@@ -31,6 +31,8 @@ _COMMANDS = {
     "backstay retention break-lease": "unlock, break-lock",
     "backstay recipient list": "key, keys-list",
     "backstay recipient add": "passwd, keygen, recipient create, recipient new",
+    "backstay recipient replace": "rekey, replace, replace-kit, new-kit, rotate-kit, recipient rekey, recipient renew",
+    "backstay recipient remove": "recipient revoke, recipient delete, recipient rm",
     "backstay serve --from": "mount",
     "backstay config init": "setup, configure, init-config, generate-config, config generate, config create",
     "backstay config check": "validate, check-config, config validate, config test, "

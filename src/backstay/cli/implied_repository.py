@@ -15,7 +15,7 @@ READING_ONE_COPY = _BEFORE_TYPE | {
     "check", "drill", "keys", "kit", "kube audit", "kube counts", "kube lost", "kube shell", "kube top", "kube tree",
     "recipient list", "recipient test", "restore", "restore-keys", "retention plan", "show", "verify",
 }  # fmt: skip
-"""Without a repository, these commands read the first one."""
+"""Without a repository, these commands read the first one. Those of `recipient` then include the others, which does no harm."""
 USING_ALL_COPIES = frozenset(("backup", "hold list", "list"))
 
 _NAME_FIRST = re.compile(r" (?P<name>[a-z][\w-]*)(?P<rest>| (?P<next>\S+).*)")

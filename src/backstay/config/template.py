@@ -50,6 +50,12 @@ def with_repository(text: str, cluster: str, name: str, location: str, identity:
     return f"{text[:end]}, {_text(name)}{text[end:]}{section}"
 
 
+def with_location(text: str, repository: str, location: str) -> str:
+    """The configuration `text` with another `location` for `repository`. Raises `ValueError`."""
+    start, end = span_of_value(text, ("repositories", repository, "location"))
+    return f"{text[:start]}{_text(location)}{text[end:]}"
+
+
 def with_values(text: str, cluster: str, values: Mapping[str, str | Sequence[str]]) -> str:
     """The configuration `text` with other `values` for existing settings of `cluster`. Raises `ValueError`."""
     for key, value in values.items():

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+OWN_VARIABLE = "_FOR_"
+"""Stands between a variable of a storage and the name of the one repository to which it applies."""
 _OF_CLOUDS = ("AWS_", "AZURE_", "CLOUDSDK_", "GOOGLE_")
 
 

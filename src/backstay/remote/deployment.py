@@ -48,6 +48,7 @@ from backstay.resolve.connection_options import resolve
 from backstay.resolve.deployments import deployment_from
 from backstay.resolve.own_connection import missing_files, own_connection
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
+from backstay.resolve.repository_move import adopt_copy
 from backstay.resolve.repository_names import connection_to, named_cluster
 from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime import machine
@@ -187,7 +188,7 @@ def _sign(request: SigningRequest, label: str, root: SigningKey, now: datetime) 
         store = LocalStore(Path(directory))
         for name, content in request.documents.items():
             store.put(name, content)
-        repository = open_repository(store, (), roots=(root.public,))
+        repository = open_repository(store, ())
         writer = new_writer(repository, request.key, label, may_number=True, is_maintainer=False)
         number = put_trust(repository, root, now=now, writers=(*repository.trust.writers, writer)).number
         return number, open_repository(store, ()).root_documents[object_names.trust(number)]
@@ -220,7 +221,7 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
             with local.open(entry.name, read_only=True) as (repository, state):
                 key_services.update(own.type for own in repository.trust.recipients if own.is_service)
                 if admitted_writer(repository, state) is None:
-                    admit[entry.name] = repository.description.root
+                    admit[entry.name] = repository.roots
     connection = connection_to(local.cluster, resolve({}, local.access.environment))
     with Client(reach(connection, root=local.root).options) as client:
         cluster_id = client.maintenance.status().header.cluster_id
@@ -322,6 +323,8 @@ class _Installation:
     def open(self, name: str, *, read_only: bool = False) -> Iterator[tuple[Repository, WriterState]]:
         location = self.cluster.places[name]
         try:
+            if self._has_moved(name):
+                adopt_copy(location, self.access)
             with opened_repository(location, self.access, self._session, read_only=read_only) as repository:
                 yield repository, state_of(self.access, repository)
         except (errors.RepositoryMissing, errors.StorageAbsent) as problem:
@@ -330,6 +333,11 @@ class _Installation:
                 where=problem.where,
                 next_step="all hosts need the same repositories: mount the share at the same path, or use a bucket",
             ) from problem
+
+    def _has_moved(self, name: str) -> bool:
+        """Whether this host's backstay.toml still has another location for the repository `name`."""
+        installed = load(self.file).repositories.get(name) if self.old_text is not None else None
+        return installed is not None and installed.location != self.cluster.places[name]
 
     def _adapted_text(self) -> str | None:
         """The given backstay.toml, with the certificates of this host. None if the host must keep its own file."""

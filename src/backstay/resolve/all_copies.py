@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime
 from functools import cached_property, partial
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from backstay import errors
 from backstay.backups.all_copies.backups import (
@@ -35,7 +35,7 @@ from backstay.repository.points.selection import choose_point
 from backstay.repository.repository import Documents
 from backstay.repository.retention.holds import Hold
 from backstay.resolve.default_repository import configured_repositories, repository_of
-from backstay.resolve.repositories import Access, opened_repository, state_of
+from backstay.resolve.repositories import Access, full_location, opened_repository, state_of
 from backstay.resolve.repository_names import Named
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.runtime.clock import SystemClock
@@ -80,6 +80,15 @@ class AllCopies:
         """The directory or the address of a place."""
         named = self._accesses[name].named
         return self._location if named is None else named.entry.location
+
+    def full_location_of(self, name: str) -> str:
+        """The same, as it can be typed on any machine."""
+        return full_location(self.location_of(name), self._accesses[name])
+
+    @property
+    def repository_names(self) -> list[str]:
+        """The places that are repositories, and so have keys."""
+        return [name for name in self.names if not self.is_plain(name)]
 
     def is_plain(self, name: str) -> bool:
         """Whether a place has plain files."""
@@ -188,6 +197,15 @@ class AllCopies:
         for name in chosen:
             results |= self._attempt(name, partial(self.work_in, name, work))
         return self._unless_all_failed(results, chosen)
+
+    def run_in_repositories(self, work: Callable[[RepositoryPlace], Result]) -> dict[str, Result]:
+        """The result of `work` in each repository that has answered so far. Raises `USAGE` if there are only plain files."""
+        if not self.repository_names:
+            raise errors.USAGE.error(
+                f"`{self.names[0]}` keeps backups as plain files, and this command needs a repository",
+                next_step="to change who can read new plain files, edit `recipients` in backstay.toml",
+            )
+        return self.run(lambda place: work(cast(RepositoryPlace, place)), self.repository_names)
 
     def run_on(self, backups: Sequence[Backup], work: Callable[[Place, list[BackupCopy]], Result]) -> dict[str, Result]:
         """The result of `work` in each place that has copies of `backups`, with these copies."""

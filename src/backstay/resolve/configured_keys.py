@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.create.init import RECOVERY_LABEL
+from backstay.backups.create.init import InitOptions, as_inherited
 from backstay.config.model import Form, RepositoryEntry
 from backstay.crypto.key_slots import read_identities
-from backstay.repository.repository import open_repository
+from backstay.crypto.recovery_kit import RecoveryKit
+from backstay.repository.repository import Repository, open_repository
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.resolve.identities import read_identity
+from backstay.resolve.kits import Kits, kit_files_in, readable_kits
 from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter
@@ -26,24 +30,62 @@ def public_keys(identity_file: Path) -> list[str]:
     return [identity.public for identity in read_identities(read_identity(identity_file), str(identity_file))]
 
 
-def existing_recipients(
-    entries: Iterable[RepositoryEntry], access: Access, reporter: Reporter
-) -> tuple[RepositoryEntry, tuple[TrustedRecipient, ...]] | None:
-    """The first encrypted repository to which this host writes, and its recipients except that of its recovery kit.
+class SetupKeys(NamedTuple):
+    """The keys that a further repository takes over from the repository `model`. `kit` is its kit, if that is at hand."""
+
+    model: RepositoryEntry
+    recipients: tuple[TrustedRecipient, ...]
+    roots: tuple[str, ...]
+    kit: RecoveryKit | None
+    served: tuple[str, ...]
+    """The locations of the other repositories that `kit` serves."""
+
+    def applied_to(self, options: InitOptions) -> InitOptions:
+        """`options` with these keys."""
+        inherited = tuple(as_inherited(recipient, self.model.name) for recipient in self.recipients)
+        return replace(options, inherited=inherited, inherited_roots=self.roots, kit=self.kit)
+
+
+def setup_keys(
+    entries: Iterable[RepositoryEntry], access: Access, reporter: Reporter, kit_file: Path | None, directory: Path
+) -> SetupKeys | None:
+    """The keys of the first encrypted repository to which this host writes. Its kit is `kit_file`, or may lie in `directory`.
 
     Such a host remembers the root key, so somebody who controls the storage cannot slip in a recipient.
+    Raises `SIGNING_KEY_INVALID` for a wrong `kit_file`, and if the kit is missing although it has replaced another one.
     """
+    written = dict(_written_by_host(entries, access, reporter))
+    if not written:
+        return None
+    model, repository = next(iter(written.items()))
+    files = kit_files_in(directory, [model.name])
+    kit = next((one.keys for one in readable_kits(files) if one.keys.root.public in repository.roots), None)
+    if kit_file is not None:
+        kit = Kits([kit_file]).of(repository).keys
+    if kit is None and any(one.trust.root for one in written.values()):
+        raise errors.SIGNING_KEY_INVALID.error(
+            "a further repository needs the recovery kit",
+            why="the kit has replaced another one, and therefore opens only repositories that it has signed",
+            next_step="add --root-key FILE; with `--root-key -`, you can paste the kit",
+        )
+    served = tuple(entry.location for entry, one in written.items() if kit and kit.root.public in one.roots)
+    return SetupKeys(model, repository.trust.recipients, repository.roots, kit, served)
+
+
+def _written_by_host(
+    entries: Iterable[RepositoryEntry], access: Access, reporter: Reporter
+) -> Iterator[tuple[RepositoryEntry, Repository]]:
     for entry in entries:
         if entry.form is not Form.REPOSITORY:
             continue
         try:
             with opened_repository(entry.location, access, reporter, read_only=True) as repository:
-                if repository.is_sealed and state_of(access, repository).has_signing_key():
-                    recipients = repository.trust.recipients
-                    return entry, tuple(recipient for recipient in recipients if recipient.label != RECOVERY_LABEL)
+                is_written = repository.is_sealed and state_of(access, repository).has_signing_key()
         except errors.BackstayError as problem:
             reporter.warn(f"the keys of `{entry.name}` cannot be read: {problem}")
-    return None
+            continue
+        if is_written:
+            yield entry, repository
 
 
 def check_identities(entries: Iterable[RepositoryEntry], access: Access) -> Mapping[str, bool | errors.BackstayError]:

@@ -6,13 +6,13 @@ import difflib
 import os
 import pwd
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.blobs import parse_location
+from backstay.blobs import open_store, parse_location
 from backstay.durable.mounts import not_mounted, unmounted
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, fragment, suggest
@@ -24,6 +24,8 @@ from backstay.resolve.key_files import STANDARD_INPUT
 _STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
 _MOST_ENTRIES = 200
 """The search checks at most this number of entries in one directory."""
+_MOST_FOLDERS = 10
+"""The same in a bucket, where each costs a request."""
 
 
 class TriedKeys(NamedTuple):
@@ -73,6 +75,26 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
         )
 
 
+def name_repositories_in_bucket(problem: errors.BackstayError, location: str, credentials: Mapping[str, str]) -> None:
+    """Complete the error about a place in a bucket that has no repository. A successor may know only the bucket."""
+    if problem.kind is not errors.REPOSITORY_MISSING or parse_location(location).scheme not in ("s3", "az", "gs"):
+        return
+    from backstay.blobs.object_store import ObjectBlobStore
+
+    start, mark, parameters = location.partition("?")
+    found = []
+    with suppress(errors.BackstayError), closing(open_store(location, credentials)) as store:
+        assert isinstance(store, ObjectBlobStore)
+        folders = list(store.folders()[:_MOST_FOLDERS])
+        folders += [below for folder in folders for below in store.folders(folder)]
+        for folder in folders[: 2 * _MOST_FOLDERS]:
+            with suppress(errors.BlobNotFound, errors.BlobNameInvalid):
+                store.stat(f"{folder}/{DESCRIPTION}")
+                found.append(f"`{start.rstrip('/')}/{folder}{mark}{parameters}`")
+    if found:
+        problem.next_step = f"name one of the repositories below it: {', '.join(found)}"
+
+
 def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None:
     """Complete the error `KEY_UNAVAILABLE`."""
     configured, mistake = tried.configured, ""
@@ -86,7 +108,9 @@ def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None
         problem.next_step = "give a secret key of age with --identity FILE, such as the recovery kit"
     elif tried.has_read and not tried.has_asked:
         problem.what = f"wrong key: {_names_of_keys(tried)} does not open this backup"
-        mistake = "the key is the wrong one: it belongs to another repository, or has no access to this backup"
+        mistake = (
+            "the key is the wrong one: it was replaced, belongs to another repository, or has no access to this backup"
+        )
     elif not tried.is_given and "SUDO_USER" in tried.environment:
         problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only with --preserve-env=NAME"
     problem.why = "; ".join(filter(None, (mistake, problem.why)))

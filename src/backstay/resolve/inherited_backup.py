@@ -29,7 +29,8 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import open_breaks
 from backstay.repository.retention.pins import reserved
 from backstay.resolve.clusters import host_root
-from backstay.resolve.repositories import Access, opened_repository, read_root_key, state_of
+from backstay.resolve.kits import KitFile
+from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.resolve.retention_policy import max_key_loss_of, with_entry_of
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of
@@ -37,14 +38,14 @@ from backstay.telemetry import Progress, Reporter, SilentReporter
 
 
 def inherit_backups(
-    location: str, access: Access, kit: Path, clock: Clock, reporter: Reporter, progress: Progress
+    location: str, access: Access, kit: KitFile, clock: Clock, reporter: Reporter, progress: Progress
 ) -> tuple[str, ...]:
     """Remember the newest backup, and release the earlier ones that the cluster continues. Returns the ids of these.
 
     A failure is only a warning, because the host is admitted.
     """
     access = with_entry_of(location, access)
-    with_kit = replace(access, identity_files=(*access.identity_files, str(kit)))
+    with_kit = replace(access, identity_files=(*access.identity_files, str(kit.path)))
     try:
         # An unencrypted repository has no identity in its kit.
         with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
@@ -53,7 +54,7 @@ def inherit_backups(
             access = with_kit if repository.is_sealed else access
         with opened_repository(location, access, SilentReporter()) as repository:
             _remember_newest(repository, access, progress)
-            return release_continued(repository, access, read_root_key(kit), clock, progress)
+            return release_continued(repository, access, kit.keys.root, clock, progress)
     except BackstayError as problem:
         progress.finish()
         reporter.warn(f"the first backup of this host cannot be compared with the earlier ones: {problem}")

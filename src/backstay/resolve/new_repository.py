@@ -5,35 +5,37 @@ from __future__ import annotations
 import os
 import random
 import socket
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.create import init
-from backstay.backups.create.init import Founded, InitOptions, new_recipient
+from backstay.backups.create.init import OPERATOR_LABEL, Founded, InitOptions, new_recipient
+from backstay.backups.create.kit_text import kit_text
 from backstay.blobs.capability_probe import STORE_KEEPS_OBJECTS
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.crypto.key_slots import AgeIdentity, identity_of
+from backstay.crypto.recovery_kit import new_kit
 from backstay.durable import LocalDisk, write_durable
 from backstay.durable.mounts import require_mounted
 from backstay.errors.findings import Severity
 from backstay.repository.repository import open_repository
-from backstay.resolve.repositories import Access, opened_destination, opened_store, state_of
+from backstay.resolve.repositories import Access, full_location, opened_destination, opened_store, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """The new key files. `operator` opens all backups; `recovery` has a key for emergencies for each repository."""
+    """The new key files. `operator` opens all backups; `recovery` has the one recovery kit under the name of each repository."""
 
     operator: Path
     recovery: dict[str, Path]
 
 
 def make_repositories(
-    repositories: dict[str, str],
+    repositories: Mapping[str, str],
     keys: Keys,
     access: Access,
     reporter: Reporter,
@@ -41,14 +43,15 @@ def make_repositories(
     recipients: Sequence[tuple[str, str]] = (),
     single_writer: bool = False,
 ) -> list[str]:
-    """Create the repositories, all for the same new identity. Each key is saved before its repository exists.
+    """Create the repositories, all for the same new identity and kit. Each key is saved before its repository exists.
 
     Returns the names of those in which the storage has refused to delete.
     """
     disk, own = LocalDisk(), identity_of(os.urandom(32))
     options = InitOptions(
         writer_label=socket.gethostname() or "this host",
-        recipients=(("operator", own.public), *recipients),
+        recipients=((OPERATOR_LABEL, own.public), *recipients),
+        kit=new_kit(os.urandom),
         single_writer=single_writer,
     )
     # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
@@ -62,7 +65,7 @@ def make_repositories(
                 write_durable(disk, keys.operator, identity_text(made, own))
             write_durable(disk, path, kit.encode())
 
-        made = make_repository(location, options, access, reporter, keep)
+        made = make_repository(location, options, access, reporter, keep, served=list(repositories.values()))
         undeletable += [name] if any(found.code == STORE_KEEPS_OBJECTS.code for found in made.findings) else []
     return undeletable
 
@@ -82,14 +85,25 @@ def has_repositories(locations: Iterable[str], recipients: Iterable[str], access
 
 
 def make_repository(
-    location: str, options: InitOptions, access: Access, reporter: Reporter, keep: Callable[[Founded, str], None]
+    location: str,
+    options: InitOptions,
+    access: Access,
+    reporter: Reporter,
+    keep: Callable[[Founded, str], None],
+    *,
+    served: Sequence[str] = (),
 ) -> Founded:
-    """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created."""
+    """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created.
+
+    The kit also names the locations in `served`.
+    """
     _make_directory(location, access, reporter)
     with opened_destination(location, access) as store:
 
         def keep_all(made: Founded) -> None:
-            keep(made, init.recovery_kit(made, store.location))
+            locations = dict.fromkeys(full_location(one, access) for one in (*served, location))
+            owner = f"the backstay repository {made.repository.id}"
+            keep(made, kit_text(made.kit, owner, locations, made.repository.description.created))
             state_of(access, made.repository).found(made.writer, made.repository.description.root)
 
         made = init.found(
@@ -125,7 +139,7 @@ def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
 def _make_directory(location: str, access: Access, reporter: Reporter) -> None:
     """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
     parsed = parse_location(location)
-    if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.environment):
+    if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.credentials(parsed)):
         reporter.note(f"created the directory {parsed}")
     path = Path(parsed.path)
     if parsed.scheme == "file":

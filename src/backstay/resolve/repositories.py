@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import known, known_subjects
+from backstay.errors.suggest import advice
+from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
 from backstay.resolve.repository_names import Named
@@ -34,6 +36,7 @@ if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read
     from backstay.config.model import Configuration
     from backstay.crypto.key_services import KeyServices
     from backstay.crypto.key_slots import AgeIdentity, SlotIdentity
+    from backstay.crypto.recovery_kit import RecoveryKit
     from backstay.crypto.signatures import SigningKey
     from backstay.repository.repository import Repository
     from backstay.snapshot.opened import Unpacking
@@ -129,7 +132,25 @@ class Access:
         """The environment, completed by the saved variables of the clusters that use this storage.
 
         Another storage gets them only in a recovery, which may lack backstay.toml. Those of maintenance need an identity.
+        A repository's own variables, such as AWS_ACCESS_KEY_ID_FOR_FAR, take the place of the general ones.
         """
+        variables = self._with_saved(location)
+        if not any(OWN_VARIABLE in name for name in variables):
+            return variables
+        from backstay.resolve.saved_credentials import for_storage
+
+        return for_storage(variables, self.storage_name(location))
+
+    def storage_name(self, location: str | Location) -> str:
+        """The name of the repository at `location` in backstay.toml; empty if it has none."""
+        from backstay.blobs import parse_location
+
+        where = parse_location(location) if isinstance(location, str) else location
+        configuration = self.find_configuration()
+        entries = configuration.repositories.values() if configuration is not None else ()
+        return next((entry.name for entry in entries if parse_location(entry.location) == where), "")
+
+    def _with_saved(self, location: str | Location) -> Mapping[str, str]:
         if not (files := self.credential_files(location)):
             return self.environment
         from backstay.resolve.saved_credentials import with_saved_variables
@@ -191,6 +212,14 @@ class Access:
             found[str(configured)] = read_identities(read_identity(configured), str(configured))
         return found
 
+    def kits(self) -> list[RecoveryKit]:
+        """The recovery kits among the given identities."""
+        if self.given or not self.is_given:
+            return []
+        from backstay.crypto.recovery_kit import kits_in
+
+        return [kit for _, text in given_identities(self.identity_files, self.environment) for kit in kits_in(text)]
+
     def unpacking(
         self,
         progress: Progress | None = None,
@@ -232,7 +261,7 @@ class Access:
         """The key services of the repository at `location`."""
         from backstay.crypto.key_services import KeyServices
 
-        return KeyServices(self.credentials(location))
+        return KeyServices(self._with_saved(location))
 
     @property
     def asks_services(self) -> bool:
@@ -265,10 +294,9 @@ def opened_store(
     from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 
     where = parse_location(location) if isinstance(location, str) else location
-    with (
-        _naming_origin(where, access),
-        closing(with_request_log(open_store(where, access.credentials(where)))) as store,
-    ):
+    with _naming_origin(where, access):
+        opened = open_store(where, access.credentials(where))
+    with _naming_origin(where, access, opened.location), closing(with_request_log(opened)) as store:
         if access.upload is not None or access.download is not None:
             from backstay.blobs.wrappers.rate_limit import LimitedStore
 
@@ -279,15 +307,21 @@ def opened_store(
 
 
 @contextmanager
-def _naming_origin(where: Location, access: Access) -> Iterator[None]:
-    """Add to a refusal where the credentials came from: the shell and the units may have different ones."""
+def _naming_origin(where: Location, access: Access, only_of: str = "") -> Iterator[None]:
+    """Add to a refusal where the credentials came from: the shell and the units may have different ones.
+
+    While a store is open, another one may be open too. Then `only_of` is the location whose refusals are meant.
+    """
     try:
         yield
     except errors.StorageDenied as problem:
-        from backstay.resolve.saved_credentials import CREDENTIALS, describe_origin
+        from backstay.resolve.saved_credentials import CREDENTIALS, describe_origin, own_variable
 
-        origin = describe_origin(CREDENTIALS.get(where.scheme, ()), access.environment, access.credential_files(where))
-        if origin and where.host in problem.where:  # a second storage may be open
+        names = CREDENTIALS.get(where.scheme, ())
+        own = [own_variable(name, access.storage_name(where)) for name in names]
+        files = access.credential_files(where)
+        origin = describe_origin(own, access.environment, files) or describe_origin(names, access.environment, files)
+        if origin and only_of in problem.where:
             problem.what += f" ({origin})"
         raise
 
@@ -361,9 +395,10 @@ def opened_repository(
                 repository = open_repository(source, identities, services=services)
             repository.store = repository.pin_store = store
         except errors.BackstayError as problem:
-            from backstay.resolve.hints import explain_location
+            from backstay.resolve.hints import explain_location, name_repositories_in_bucket
 
             explain_location(problem, location, may_be_new=not (read_only or reads_only_new or name or access.named))
+            name_repositories_in_bucket(problem, location, access.credentials(location))
             raise
         if not repository.is_sealed:
             reporter.warn(
@@ -372,6 +407,8 @@ def opened_repository(
             )
         seen = state_of(access, repository)
         seen.require_seen(repository, seen.lineage(for_changes_of) if for_changes_of else "")
+        seen.see_new_root(repository)
+        _require_known_to_kit(access, repository)
         more = asked_identities(access, repository)
         if more:
             repository = open_repository(store, (*identities, *more), services=services)
@@ -451,14 +488,8 @@ def _known_as(name: str, location: str, access: Access) -> AbstractContextManage
 
 def _remains(store: BlobStore, access: Access) -> Repository | None:
     """What is left of a repository; None if it is whole, or if no recovery kit was given."""
-    from backstay.crypto.signatures import read_signing_keys
-
-    roots: list[str] = []
-    given = [] if access.given else given_identities(access.identity_files, access.environment)
-    for name, text in given:
-        with suppress(errors.SigningKeyInvalid):
-            roots += [key.public for key in read_signing_keys(text, name)]
-    if not roots:
+    kits = access.kits()
+    if not kits:
         return None
     from backstay.backups.repair.documents import repository_id
     from backstay.backups.repair.recovery_kit import open_remains
@@ -477,7 +508,9 @@ def _remains(store: BlobStore, access: Access) -> Repository | None:
     if (found_id := repository_id(store)) is None:
         return None
     # The kit of a repository without encryption has only the root key.
+    given = given_identities(access.identity_files, access.environment)
     identities = access.identities() if any(list(age_identities_in(text)) for _, text in given) else ()
+    roots = [kit.root.public for kit in kits]
     return open_remains(store, found_id, roots, identities, state_at(access, found_id, store.location))
 
 
@@ -518,23 +551,39 @@ def _spellings(passphrase: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys((passphrase, plain)))
 
 
-def with_identity_of_kit(access: Access, kit: Path) -> Access:
-    """`access`, with the identity in the file of --root-key too. A file may have only the root key."""
-    from backstay.crypto.key_slots import read_identities
+def _require_known_to_kit(access: Access, repository: Repository) -> None:
+    """Raise `REPOSITORY_ROLLED_BACK` if a given kit has replaced another one, and no given kit has signed the repository.
 
-    try:
-        of_kit = read_identities(read_identity(kit, "--root-key"), str(kit))
-    except errors.IdentityInvalid:
-        return access
-    return replace(access, given=(*(access.given or access.identities()), *of_kit))
+    Somebody with the old kit can put the old trust documents back, and admit a host whose forged backups the new kit opens. A new
+    machine remembers nothing, so only the kit can notice that.
+    """
+    kits = access.kits()
+    if any(kit.is_replacement for kit in kits) and not any(repository.is_signed_by(kit.root.public) for kit in kits):
+        raise errors.REPOSITORY_ROLLED_BACK.error(
+            "this repository does not know the given recovery kit",
+            where=repository.store.location,
+            why="either it is another repository, or it has missed the replacement of the kit, or somebody has put its old "
+            "list of trusted hosts back, and may have forged backups",
+            next_step=advice(
+                "use another copy. If this one was away when the kit was replaced, repeat that `backstay recipient replace`"
+            ),
+        )
 
 
-def read_root_key(path: Path) -> SigningKey:
-    """The root key in a recovery kit, or in its own file. Raises `SIGNING_KEY_INVALID`."""
-    from backstay.crypto.signatures import read_signing_key
+def full_location(location: str, access: Access) -> str:
+    """`location` as it can be typed on any machine: an absolute path, or a bucket with its server."""
+    from urllib.parse import quote
 
-    text = read_identity(path, "--root-key", errors.SIGNING_KEY_INVALID)
-    return read_signing_key(text, str(path), if_none="give the recovery kit of this repository with --root-key FILE")
+    from backstay.blobs import parse_location
+
+    where = parse_location(location)
+    if where.scheme == "file":
+        return os.path.abspath(where.path)
+    variables = access.credentials(where)
+    endpoint = variables.get("AWS_ENDPOINT_URL_S3") or variables.get("AWS_ENDPOINT_URL")
+    if where.scheme != "s3" or "endpoint" in where.parameters or not endpoint:
+        return location
+    return f"{location}{'&' if where.parameters else '?'}endpoint={quote(endpoint, safe=':/')}"
 
 
 def state_of(access: Access, repository: Repository, key: SigningKey | None = None) -> WriterState:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import advice, fragment
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.encoding import decode_text
@@ -96,6 +96,11 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
             where=str(file),
             next_step=f"specify a repository of this cluster: {listed}. To select the cluster, use "
             f"`{fragment('--cluster {}', text)}`",
+        )
+    if text in ("replace", "rotate", "renew", "new"):  # as in `backstay kit replace`
+        return errors.USAGE.error(
+            f"`{text}` is not a repository",
+            next_step=advice("to replace the recovery kit, run `backstay recipient replace --root-key KIT`"),
         )
     if text == "latest":
         return errors.USAGE.error(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from backstay.backups.deploy.deployment import deployment_name
 from backstay.blobs.location import Location, parse_location
 from backstay.config.model import Configuration
 from backstay.host.discovery import systemd_syntax
+from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 
 CREDENTIALS = {
@@ -33,7 +35,27 @@ _PARTS = {"AWS_SESSION_TOKEN": "AWS_ACCESS_KEY_ID", "AZURE_CLIENT_ID": "AZURE_CL
 
 def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
     """`given`, completed by `saved`. All credentials of one provider come from the same side, because a mix would be refused."""
-    given, saved = {name: text for name, text in given.items() if text or name not in saved}, dict(saved)
+    return _merged(without_saved_own(given, saved), saved)
+
+
+def without_saved_own(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
+    """`given` without the credentials and settings that are `saved` as one repository's own, while the others have other ones.
+
+    A shell still has them after `config add`, and they would lock the other repositories out.
+    """
+    given = dict(given)
+    for repository in {name.partition(OWN_VARIABLE)[2] for name in saved}:
+        own = own_variables(saved, repository)
+        for names in CREDENTIALS.values():
+            login = [given.get(name, "") for name in names]
+            if any(login) and login == [own.get(name, "") for name in names] and any(map(saved.get, names)):
+                given = {name: text for name, text in given.items() if own.get(name) != text}
+    return given
+
+
+def _merged(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
+    given = {name: text for name, text in given.items() if text or name not in saved or OWN_VARIABLE in name}
+    saved = dict(saved)
     for names in (*CREDENTIALS.values(), PROXY_VARIABLES, NO_PROXY_VARIABLES):
         parts = [part for part, whole in _PARTS.items() if whole in names]
         if any(map(given.get, names)):
@@ -41,6 +63,23 @@ def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[
         elif any(map(saved.get, names)):
             given = {name: text for name, text in given.items() if name not in parts}
     return {**saved, **given}
+
+
+def own_variable(name: str, repository: str) -> str:
+    """The variable that takes the place of `name` for one repository, such as AWS_ACCESS_KEY_ID_FOR_FAR."""
+    return f"{name}{OWN_VARIABLE}{re.sub(r'[^A-Z0-9]', '_', repository.upper())}"
+
+
+def own_variables(variables: Mapping[str, str], repository: str) -> dict[str, str]:
+    """The variables that apply only to `repository`, under their general names."""
+    suffix = own_variable("", repository)
+    return {name.removesuffix(suffix): text for name, text in variables.items() if repository and name.endswith(suffix)}
+
+
+def for_storage(variables: Mapping[str, str], repository: str) -> Mapping[str, str]:
+    """`variables` as `repository` sees them. One of its own that is empty hides the general one."""
+    own = own_variables(variables, repository)
+    return {name: text for name, text in _merged(own, variables).items() if own.get(name) != ""}
 
 
 def with_saved_variables(environment: Mapping[str, str], files: Iterable[Path]) -> Mapping[str, str]:

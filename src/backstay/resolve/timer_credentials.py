@@ -14,11 +14,20 @@ from backstay.backups.deploy.systemd_install import UNITS
 from backstay.blobs.location import parse_location
 from backstay.config.model import Cluster, Configuration
 from backstay.resolve.deployments import deployment_from
-from backstay.resolve.repositories import Access, opened_store
-from backstay.resolve.saved_credentials import CREDENTIALS
+from backstay.resolve.repositories import Access
+from backstay.resolve.saved_credentials import CREDENTIALS, own_variable
+from backstay.resolve.storage_credentials import has_login, reaches, with_own_credentials
 from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.telemetry import Reporter
+
+
+def access_to_new_location(access: Access, configuration: Configuration, cluster: Cluster, name: str) -> Access:
+    """The access of a command that puts the repository `name` into backstay.toml, whose new content is `configuration`."""
+    access = access.of(configuration)
+    saved = replace(access, environment={}, recovered_root=access.root).unit_environment(cluster.name)
+    access = with_own_credentials(access, name, cluster.places[name], saved)
+    return replace(access, environment=access.unit_environment(cluster.name))
 
 
 class TimerCredentials:
@@ -26,7 +35,7 @@ class TimerCredentials:
 
     def __init__(self, config: Path, configuration: Configuration, cluster: Cluster, access: Access) -> None:
         self._cluster = cluster
-        self._access = access
+        self._access = access.of(configuration)
         deployment = deployment_from(configuration, cluster)
         self._given = needed_variables(deployment, access.environment)
         self._file = VariablesFile(access.root, cluster.name)
@@ -49,11 +58,12 @@ class TimerCredentials:
             scheme = parse_location(location).scheme
             others = [variables for variables in (self._given, saved) if _has_other_login(scheme, variables, future)]
             if others and not self._reaches(location, future) and any(self._reaches(location, one) for one in others):
+                example = own_variable(CREDENTIALS[scheme][0], name)
                 return errors.STORAGE_DENIED.error(
                     f"the scheduled backups could not reach {name}",
                     where=str(self._file.path),
                     why=f"they use this file for every {scheme}:// repository, and this shell has other settings",
-                    next_step="write a key into the file that all these repositories accept, or give the saved key access. "
+                    next_step=f"give {name} its own credentials, in variables such as {example}, or give the saved key access. "
                     "An endpoint or a region belongs in the location, as in `s3://BUCKET?endpoint=URL`",
                 )
         return None
@@ -68,12 +78,7 @@ class TimerCredentials:
 
     def _reaches(self, location: str, variables: Mapping[str, str]) -> bool:
         unrelated = {name: text for name, text in self._access.environment.items() if name not in self._given}
-        try:
-            with opened_store(location, replace(self._access, environment={**unrelated, **variables})) as store:
-                store.list("trust/")
-        except errors.BackstayError:
-            return False
-        return True
+        return reaches(location, replace(self._access, environment={**unrelated, **variables}))
 
 
 def _configuration_in_use(cluster: str, root: Path) -> str:
@@ -83,5 +88,4 @@ def _configuration_in_use(cluster: str, root: Path) -> str:
 
 
 def _has_other_login(scheme: str, variables: Mapping[str, str], future: Mapping[str, str]) -> bool:
-    has_login = any(map(variables.get, CREDENTIALS.get(scheme, ())))
-    return has_login and storage_variables(scheme, variables) != storage_variables(scheme, future)
+    return has_login(scheme, variables) and storage_variables(scheme, variables) != storage_variables(scheme, future)

@@ -17,8 +17,9 @@ from backstay.backups.deploy.deployment import deployment_name
 from backstay.backups.deploy.environment import TEMPORARY, environment_file, storage_variables
 from backstay.durable import LocalDisk, rewrite
 from backstay.host.discovery import systemd_syntax
+from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
-from backstay.resolve.saved_credentials import CREDENTIALS, merge_variables
+from backstay.resolve.saved_credentials import CREDENTIALS, merge_variables, without_saved_own
 from backstay.telemetry import Reporter
 from backstay.text.encoding import decode_text, marked_encoding
 
@@ -63,6 +64,7 @@ class VariablesFile:
 
     def deploy(self, given: Mapping[str, str], reporter: Reporter) -> None:
         """Save what the shell of `deploy` has, and report what the units do not get."""
+        given = without_saved_own(given, self.read())
         saved = self.after_deploying(given)
         self._write(saved, reporter)
         self._initial_digest.unlink(missing_ok=True)
@@ -90,8 +92,9 @@ class VariablesFile:
             content = environment_file(variables).encode()
         self.path.parent.mkdir(parents=True, exist_ok=True)
         rewrite(LocalDisk(), self.path, content, mode=_MODE)
-        reporter.note(f"saved {', '.join(new)} for the backups in {self.path}, which only root can read")
-        if expiring := [name for name in TEMPORARY if name in new]:
+        names = ", ".join(name for name, text in new.items() if text)
+        reporter.note(f"saved {names} for the backups in {self.path}, which only root can read")
+        if expiring := [name for name, text in new.items() if text and name.partition(OWN_VARIABLE)[0] in TEMPORARY]:
             reporter.warn(
                 f"{expiring[0]} is temporary, and backups will fail when it expires: replace it with permanent credentials in "
                 f"{self.path}"
@@ -110,7 +113,8 @@ class VariablesFile:
 def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
     """Those of the `given` variables that a file with the `saved` ones may gain. Pure.
 
-    A region, an endpoint, a token or a proxy fits only the credentials that it came with.
+    A region, an endpoint, a token or a proxy fits only the credentials that it came with. A repository's own variables always
+    replace the saved ones: nobody has them in a shell by chance.
     """
     wanted = set(_LOGINS)
     for scheme, credentials in CREDENTIALS.items():
@@ -120,7 +124,8 @@ def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, s
             wanted.update(storage_variables(scheme, given), PROXY_VARIABLES, NO_PROXY_VARIABLES)
         elif new and new == old:
             wanted.update(storage_variables(scheme, given).keys() - TEMPORARY)
-    return {name: text for name, text in given.items() if name in wanted and not saved.get(name)}
+    own = {name: text for name, text in given.items() if OWN_VARIABLE in name}
+    return {name: text for name, text in given.items() if name in wanted and not saved.get(name)} | own
 
 
 def _check_variables(file: Path) -> None:

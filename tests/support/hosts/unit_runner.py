@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import subprocess
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -13,6 +14,25 @@ from backstay import errors
 from backstay.host.systemd import Systemd
 from backstay.runtime.child_processes import python_environment
 from backstay.runtime.machine import SANDBOX_VARIABLE
+
+_WITH_UNIT_RUNNER = f"""
+import os, pathlib, sys
+sys.path.append({str(Path(__file__).parents[3])!r})
+from backstay.cli.app import run
+from backstay.host import systemd
+from backstay.remote import deployment
+from tests.support.hosts.unit_runner import UnitRunner
+deployment._systemd = lambda root: UnitRunner(root / "etc/systemd/system")
+if "deploy" in sys.argv:
+    systemd.running_systemd = lambda: deployment._systemd(pathlib.Path(os.environ["BACKSTAY_HOST_ROOT"]))
+sys.argv[0] = "__main__.py"
+sys.exit(run(sys.argv[1:], os.environ))
+"""
+
+
+def backstay_with_unit_runner() -> str:
+    """The line of a shell script that runs a backstay whose `deploy systemd` uses a `UnitRunner`."""
+    return f'exec {shlex.join((sys.executable, "-c", _WITH_UNIT_RUNNER))} "$@"'
 
 
 class UnitRunner(Systemd):

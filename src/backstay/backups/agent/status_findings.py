@@ -165,7 +165,7 @@ HOST_SILENT = declare(
     "host-silent",
     Severity.WARNING,
     "A host that took turns with this one no longer runs backstay. The other hosts make its backups.",
-    REVOKE_SILENT.format("backstay revoke REPO HOST --root-key KIT") + " for each repository",
+    REVOKE_SILENT.format("backstay revoke HOST --root-key KIT"),
 )
 TROUBLE_OPEN = declare(
     "trouble-open",

@@ -46,7 +46,7 @@ from backstay.backups.agent.status_findings import (
 )
 from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.errors.findings import Alert, Finding, Severity, route_of
-from backstay.errors.suggest import OWN, advice, in_a_row, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.history.events import find_events
 from backstay.repository.notes.turns import Heartbeat
 from backstay.snapshot.verify import Level
@@ -183,10 +183,11 @@ def of_interruption(copies: Iterable[str]) -> Trouble:
 def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]) -> Trouble:
     """The trouble with the hosts that have sent no heartbeat to these `repositories` after these."""
 
+    kit = f"recovery-{repositories[0]}.txt" if repositories else "recovery-kit.txt"
+
     def problem(last: Heartbeat) -> Problem:
         evidence = f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC"
-        revoke = "backstay revoke {} {} --root-key {}"
-        line = in_a_row([suggest(OWN, revoke, name, last.host, f"recovery-{name}.txt") for name in repositories])
+        line = suggest(OWN, "backstay revoke {} --root-key {}", last.host, kit)
         return Problem(code=HOST_SILENT.code, evidence=evidence, remedy=advice(REVOKE_SILENT, line))
 
     return Trouble.of(map(problem, heartbeats))

@@ -7,8 +7,8 @@ kept offline too. It only signs the list of trusted writers and recipients.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 
 from backstay import errors
 from backstay.blobs.capability_probe import lifecycle_findings, probe
@@ -17,10 +17,9 @@ from backstay.crypto.key_services import KeyServices
 from backstay.crypto.key_services.addresses import recipient_type
 from backstay.crypto.key_slots import AGE, SALT_SIZE, AgeIdentity, PassphraseRule, SlotContext, identity_of
 from backstay.crypto.object_encryption import EpochId
+from backstay.crypto.recovery_kit import RecoveryKit
 from backstay.crypto.signatures import SEED_SIZE, SigningKey
 from backstay.errors.findings import Finding
-from backstay.errors.known_values import Shell
-from backstay.errors.suggest import OWN, suggest
 from backstay.repository.description import Encryption
 from backstay.repository.repository import Entropy, Founding, Repository, create, refuse_occupied
 from backstay.repository.retention.reserved_space import keep_room
@@ -28,6 +27,7 @@ from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter,
 from backstay.runtime.clock import Clock
 
 RECOVERY_LABEL = "recovery"
+OPERATOR_LABEL = "operator"
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +45,10 @@ class InitOptions:
     single_writer: bool = False
     inherited: tuple[TrustedRecipient, ...] = ()
     """Recipients of another repository, which can read this one too."""
+    inherited_roots: tuple[str, ...] = ()
+    """Root keys of another repository, which count in this one too."""
+    kit: RecoveryKit | None = None
+    """The kit of the set-up. Without it, the repository gets a new one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +60,23 @@ class Founded:
     root: SigningKey
     recovery: AgeIdentity | None
     findings: tuple[Finding, ...]
+
+    @property
+    def kit(self) -> RecoveryKit:
+        """The keys that the owner must keep on paper."""
+        return RecoveryKit(self.root, () if self.recovery is None else (self.recovery,))
+
+
+def is_of_kit(recipient: TrustedRecipient) -> bool:
+    """Whether the identity of `recipient` is in a recovery kit: in the repository's own, or in that of another copy."""
+    return recipient.offline and recipient.label.partition("-of-")[0] == RECOVERY_LABEL
+
+
+def as_inherited(recipient: TrustedRecipient, repository: str) -> TrustedRecipient:
+    """A recipient of `repository` for a further one, whose own kit needs the label `recovery`."""
+    if recipient.label != RECOVERY_LABEL:
+        return recipient
+    return replace(recipient, label=f"{RECOVERY_LABEL}-of-{repository}")
 
 
 def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedRecipient:
@@ -101,7 +122,8 @@ def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[Tru
     if options.offline_recipients:
         recipients += [new_recipient(label, public, offline=True) for label, public in options.offline_recipients]
     else:
-        recovery = identity_of(entropy(32))
+        recovery = options.kit.identities[0] if options.kit and options.kit.identities else identity_of(entropy(32))
+        recipients = [recipient for recipient in recipients if recipient.public != recovery.public]
         recipients.append(TrustedRecipient(recovery.public, RECOVERY_LABEL, offline=True))
     if len({recipient.public for recipient in recipients}) < 2:
         raise errors.RECIPIENTS_TOO_FEW.error(
@@ -154,7 +176,8 @@ def found(
     for recipient in recipients:
         require_answer(recipient, services or KeyServices({}), entropy)
     findings = require_usable(store, options, clock, random_source)
-    writer, root = SigningKey(entropy(SEED_SIZE)), SigningKey(entropy(SEED_SIZE))
+    writer = SigningKey(entropy(SEED_SIZE))
+    root = SigningKey(entropy(SEED_SIZE)) if options.kit is None else options.kit.root
 
     def founded(repository: Repository) -> Founded:
         return Founded(repository, writer, root, recovery, findings)
@@ -167,6 +190,8 @@ def found(
             (TrustedWriter(writer.public, options.writer_label),),
             root,
             options.single_writer,
+            other_roots=options.inherited_roots,
+            has_replaced_root=options.kit is not None and options.kit.is_replacement,
         ),
         now=clock.now(),
         entropy=entropy,
@@ -174,21 +199,3 @@ def found(
     )
     keep_room(store)
     return founded(repository)
-
-
-def recovery_kit(founded: Founded, location: str, lines: Sequence[str] = ()) -> str:
-    """The text that is printed once, to be kept on paper: the key that opens backups, and the key that controls trust."""
-    repository = founded.repository
-    text = [
-        f"# Recovery kit of the backstay repository {repository.id}",
-        f"# at {location}, made {repository.description.created:%Y-%m-%d %H:%M} UTC",
-        "# Keep it on paper, away from the cluster. Anyone with it can read every backup.",
-        *lines,
-    ]
-    if founded.recovery is not None:
-        text += ["# Recovery identity: opens all backups (--identity THIS-FILE, or age -d -i THIS-FILE)"]
-        text += [founded.recovery.secret]
-        recover = suggest(OWN, "sudo backstay recover --from {} --identity THIS-FILE", location)
-        text += [f"# To recover: {recover.for_shell(Shell())}"]  # on any machine
-    text += ["# Root key: admits and revokes writers and recipients", founded.root.as_text()]
-    return "\n".join(text) + "\n"

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import PurePosixPath
 
+from backstay.blobs.location import USUAL_CREDENTIALS
 from backstay.formats.cron import Cron
 from backstay.policy.schedule import LATENESS
 
@@ -84,7 +85,7 @@ class Deployment:
     @property
     def variables(self) -> tuple[str, ...]:
         """The environment variables that its copies and its etcd need."""
-        found = [name for scheme in self.credentials for name in _VARIABLES.get(scheme, ())]
+        found = [name for scheme in self.credentials for name in USUAL_CREDENTIALS.get(scheme, ())]
         return (*found, *(["BACKSTAY_PASSWORD"] if self.needs_password else []))
 
     def metrics_file(self, *, is_maintainer: bool) -> PurePosixPath | None:
@@ -92,15 +93,6 @@ class Deployment:
         if self.metrics is None or self.is_metrics_configured:
             return None
         return self.metrics / metrics_name(self.cluster, is_maintainer=is_maintainer)
-
-
-_VARIABLES = {
-    "s3": ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
-    "az": ("AZURE_STORAGE_KEY",),
-    "gs": ("GOOGLE_APPLICATION_CREDENTIALS",),
-    "sftp": ("BACKSTAY_SFTP_PASSWORD",),
-}
-"""The usual variables by scheme. docs/reference/storages.md lists all variables."""
 
 
 def service_namespace(endpoints: Iterable[str]) -> str:

@@ -9,6 +9,7 @@ import os
 from collections.abc import Mapping
 
 from backstay.backups.deploy.deployment import Deployment
+from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 
 _OF_STORAGES = {
@@ -43,10 +44,15 @@ def needed_variables(deployment: Deployment, environment: Mapping[str, str]) -> 
     prefixes = tuple(prefix for scheme in deployment.credentials for prefix in _OF_STORAGES.get(scheme, ()))
     names = (*_ALERTS, *(_PROXIES if prefixes else ()), *(("BACKSTAY_PASSWORD",) if deployment.needs_password else ()))
     return {
-        name: os.path.abspath(text) if name in _OF_FILES and os.path.isfile(text) else text
+        name: _with_absolute_path(name, text)
         for name, text in sorted(environment.items())
-        if text and (name in names or (prefixes and name.startswith(prefixes)))
+        if (text or OWN_VARIABLE in name) and (name in names or (prefixes and name.startswith(prefixes)))
     }
+
+
+def _with_absolute_path(name: str, text: str) -> str:
+    is_file = name.partition(OWN_VARIABLE)[0] in _OF_FILES and os.path.isfile(text)
+    return os.path.abspath(text) if is_file else text
 
 
 def storage_variables(scheme: str, environment: Mapping[str, str]) -> dict[str, str]:

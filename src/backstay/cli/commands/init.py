@@ -21,8 +21,9 @@ from backstay.cli.output.tables import columns, pairs
 from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.errors.suggest import OWN, advice, suggest
-from backstay.resolve.configured_keys import existing_recipients, public_keys
+from backstay.resolve.configured_keys import public_keys, setup_keys
 from backstay.resolve.key_files import is_lasting
+from backstay.resolve.kits import read_kit_file
 from backstay.resolve.new_repository import identity_text, make_repository
 
 recipient_option = click.option(
@@ -30,6 +31,12 @@ recipient_option = click.option(
     multiple=True,
     metavar="[LABEL=]AGE1...",
     help="A public key whose owner can read the backups: age1..., vault:https://HOST/MOUNT/KEY or aws-kms:ARN; may be repeated.",
+)
+set_up_kit_option = click.option(
+    "--root-key",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="The recovery kit of the other repositories in backstay.toml, so that the new one needs no kit of its own.",
 )
 single_writer_option = switch_option(
     "--single-writer",
@@ -66,6 +73,7 @@ single_writer_option = switch_option(
     metavar="FILE",
     help="Write the secret keys for emergencies to FILE instead of printing them.",
 )
+@set_up_kit_option
 @click.option(
     "--writer", default="", metavar="LABEL", help="The name of this host in the repository. Default: the hostname."
 )
@@ -81,6 +89,7 @@ def command(
     offline_recipient: tuple[str, ...],
     new_identity: Path | None,
     recovery_kit: Path | None,
+    root_key: Path | None,
     writer: str,
     plaintext: bool,
     single_writer: bool,
@@ -114,7 +123,9 @@ def command(
         single_writer,
     )
     if not plaintext:
-        options = _with_existing_keys(options, call)
+        options = _with_existing_keys(options, call, root_key)
+    if root_key is not None:
+        options = replace(options, kit=read_kit_file(root_key).keys)
     planned, _ = init.planned_recipients(options, os.urandom)
     for path in filter(None, (new_identity, recovery_kit)):
         if path.exists():
@@ -160,7 +171,7 @@ def command(
         call.reporting.note(f"move these secret keys to another machine: {', '.join(written)}")
 
 
-def _with_existing_keys(options: InitOptions, call: RepositoryCall) -> InitOptions:
+def _with_existing_keys(options: InitOptions, call: RepositoryCall, root_key: Path | None) -> InitOptions:
     """Add the key that backstay.toml names for this repository. If no recipient is given, also use --identity, or else inherit."""
     named = call.access.named
     has_recipients = bool(options.recipients or options.passphrase)
@@ -179,11 +190,13 @@ def _with_existing_keys(options: InitOptions, call: RepositoryCall) -> InitOptio
         return options
     clusters = named.configuration.clusters_of(named.entry.name)
     others = [entry for cluster in clusters for entry in cluster.repositories if entry != named.entry]
-    if len(clusters) != 1 or (existing := existing_recipients(others, call.access, call.reporting)) is None:
+    if len(clusters) != 1:
         return options
-    model, recipients = existing
-    call.reporting.note(f"the keys of {model.name} will open this repository")
-    return replace(options, inherited=recipients)
+    existing = setup_keys(others, call.access, call.reporting, root_key, named.file.resolve().parent)
+    if existing is None:
+        return options
+    call.reporting.note(f"the keys of {existing.model.name} will open this repository")
+    return existing.applied_to(options)
 
 
 def _print_made(made: Founded, call: RepositoryCall, kit: str = "") -> None:

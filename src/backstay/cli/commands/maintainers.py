@@ -19,7 +19,8 @@ from backstay.repository.notes.write_offs import countersign
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import put_trust, require_root, with_maintainers
-from backstay.resolve.repositories import read_root_key, remember_trust
+from backstay.resolve.kits import read_kit_file
+from backstay.resolve.repositories import remember_trust
 
 
 @repository_command(
@@ -62,7 +63,7 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
                 where="--root-key",
                 next_step="add --root-key FILE; FILE is the recovery kit that was made together with the repository",
             )
-        root = read_root_key(root_key)
+        root = read_kit_file(root_key).keys.root
         require_root(opened, root)
         after = with_maintainers(read_catalogue(opened), opened.trust.writers, _keys(opened, trusted, writers))
         may_have_old_hosts = opened.format == FORMAT_1 and not opened.trust.has_roles

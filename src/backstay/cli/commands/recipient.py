@@ -1,4 +1,4 @@
-"""`backstay recipient`: who can read a repository's backups.
+"""`backstay recipient`: who can read the backups, in every copy or in one.
 
 `list` only reads. `add`, `remove` and `rotate` change the trust document, and need the root key. `rewrap` gives the
 present recipients the keys of older backups.
@@ -7,54 +7,72 @@ present recipients the keys of older backups.
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 
 from backstay import errors
-from backstay.backups.create.init import RECOVERY_LABEL, new_recipient, require_answer
+from backstay.backups.all_copies.repository_place import RepositoryPlace
+from backstay.backups.create.init import is_of_kit, new_recipient, require_answer
 from backstay.backups.create.signing_keys import plan_rotation, put_key
-from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
+from backstay.cli.options.backup_arguments import copies_argument
+from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.backups import time_plain
+from backstay.cli.output.copies import Outcome, show_of_first, show_outcomes
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.repository import object_names
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
-from backstay.repository.repository import require_recipients
+from backstay.repository.repository import Repository, require_recipients
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.repository.trust.rewrap import Rewrapped, RewrapPlan, plan_rewrap, rewrap, slot_names
-from backstay.repository.trust.update import put_trust, require_root
-from backstay.resolve.repositories import read_root_key, remember_trust, with_identity_of_kit
+from backstay.repository.trust.update import put_trust
+from backstay.resolve.key_replacement import settings_with
+from backstay.resolve.kits import KitFile
 from backstay.text.plural import counted
 
 _ROOT_KEY_STAYS = (
-    "the recovery kit also has the root key, which still adds readers and hosts, and cannot be replaced. If somebody else may "
-    "have the kit, end their access to the storage, or begin a new repository"
+    "the recovery kit also has the root key, which still adds readers and hosts. If somebody else may have the kit, run "
+    "`backstay recipient replace recovery --root-key KIT`"
 )
+
+
+class _Listed(NamedTuple):
+    """The recipients of one repository, and when each was last proven, by its id."""
+
+    recipients: Sequence[TrustedRecipient]
+    proven: Mapping[str, datetime]
 
 
 @repository_command(
     examples="""
+    backstay recipient list
     backstay recipient list /mnt/backups
     """
 )
+@copies_argument()
 def list_recipients(call: RepositoryCall) -> None:
-    """List the recipients of REPO: the public keys whose owners can read its backups. The list also shows when each key last
-    passed `recipient test`.
+    """List the recipients of every copy, or only of REPO: the public keys whose owners can read the backups. The list also shows
+    when each key last passed `recipient test`.
+
+    JSON and YAML have the recipients of the first repository.
     """
-    with call.opened() as opened:
-        recipients = opened.trust.recipients
-        proven = last_proven(read_proofs(opened))
+    copies = call.all_copies()
+    listed = copies.run_in_repositories(
+        lambda place: _Listed(place.repository.trust.recipients, last_proven(read_proofs(place.repository)))
+    )
+    first = next(iter(listed.values()))
     plain: list[Plain] = [
-        {**_recipient_plain(recipient), "last_proven": proven_plain(proven.get(recipient.id))}
-        for recipient in recipients
+        {**_recipient_plain(recipient), "last_proven": proven_plain(first.proven.get(recipient.id))}
+        for recipient in first.recipients
     ]
-    call.show(plain, lambda: _recipients_table(recipients, proven))
+    show_of_first(call, copies, plain, lambda: _recipients_table(listed))
 
 
 def proven_plain(time: datetime | None) -> Plain:
@@ -74,21 +92,19 @@ def _recipient_plain(recipient: TrustedRecipient) -> dict[str, Plain]:
     }
 
 
-def _recipients_table(recipients: tuple[TrustedRecipient, ...], proven: Mapping[str, datetime]) -> str:
-    """The recipients as a table."""
+def _recipients_table(listed: Mapping[str, _Listed]) -> str:
+    """The recipients as a table. A key counts as proven when it is proven in all of its copies."""
+    recipients = {recipient.id: recipient for one in listed.values() for recipient in one.recipients}
     if not recipients:
         return "Nobody: this repository is not encrypted."
-    rows = [
-        (
-            recipient.label,
-            _kind(recipient),
-            "never" if recipient.id not in proven else f"{proven[recipient.id]:%Y-%m-%d}",
-            recipient.id,
-            recipient.public,
-        )
-        for recipient in recipients
-    ]
-    return columns(("RECIPIENT", "", "LAST PROVEN", "ID", "KEY"), rows)
+    rows = []
+    for recipient in recipients.values():
+        names = [name for name, one in listed.items() if any(own.id == recipient.id for own in one.recipients)]
+        times = [listed[name].proven.get(recipient.id) for name in names]
+        proven = "never" if None in times else f"{min(filter(None, times)):%Y-%m-%d}"
+        where = [",".join(names)] if len(listed) > 1 else []
+        rows.append((recipient.label, _kind(recipient), proven, *where, recipient.id, recipient.public))
+    return columns(("RECIPIENT", "", "LAST PROVEN", *(["COPIES"] if len(listed) > 1 else []), "ID", "KEY"), rows)
 
 
 def _kind(recipient: TrustedRecipient) -> str:
@@ -101,147 +117,202 @@ def _kind(recipient: TrustedRecipient) -> str:
 
 @repository_command(
     examples="""
-    backstay recipient add /mnt/backups audit age1... --root-key recovery.txt
+    backstay recipient add audit age1... --root-key recovery.txt
     backstay recipient add /mnt/backups audit age1... --root-key recovery.txt --only-new
-    backstay recipient add /mnt/backups vault vault:https://vault:8200/transit/etcd --root-key kit.txt -i ops.key
+    backstay recipient add vault vault:https://vault:8200/transit/etcd --root-key recovery.txt
     """,
     changes=True,
 )
-@root_key_option
+@kits_option
 @switch_option("--offline", help="The private key of this recipient is kept offline.")
 @switch_option(
     "--only-new", help="Give no access to older backups now; a later `recipient rewrap` does. Needs no identity."
 )
+@copies_argument(most_following=2)
 @click.argument("label")
 @click.argument("public", metavar="RECIPIENT")
-def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offline: bool, only_new: bool) -> int:
-    """Allow another recipient to read the backups of REPO, old ones too. No data is rewritten.
+def add(
+    call: RepositoryCall, *, label: str, public: str, root_key: tuple[Path, ...], offline: bool, only_new: bool
+) -> int:
+    """Allow another recipient to read the backups in every copy, or only in REPO, old ones too. No data is rewritten.
 
     RECIPIENT is a public key of age, or a key of Vault's Transit engine (vault:https://HOST/MOUNT/KEY), or of AWS KMS
-    (aws-kms:ARN). If a key service does not answer, nothing is changed. The exit status is 3 if the new recipient did not get
-    access to all older backups; run `recipient rewrap` to finish.
+    (aws-kms:ARN). If a key service does not answer, nothing is changed. The exit status is 3 if a copy was left out, or if the
+    new recipient did not get access to all older backups.
     """
     recipient = new_recipient(label, public, offline=offline)
-    root = read_root_key(root_key)
-    if not only_new:
-        call.access = with_identity_of_kit(call.access, root_key)
-    progress = call.reporting.watch()
-    with call.opened() as opened:
-        if any(
-            trusted_recipient.public == public or trusted_recipient.label == label
-            for trusted_recipient in opened.trust.recipients
-        ):
-            raise errors.USAGE.error(
-                f"the repository already has a recipient with the name `{label}` or with this key",
-                where=call.location,
-                next_step=advice(
-                    "list the recipients with `backstay recipient list REPO`; for a new key, choose another name"
-                ),
-            )
-        require_root(opened, root)
-        plan = plan_rewrap(opened, () if only_new else (recipient,), remove_stale=False)
-        count, failed = len(plan.missing), 0
-        if not call.dry_run:
-            require_answer(recipient, opened.services, os.urandom)
-            # Write the new recipient's slots before the trust document, so that every recipient in this document can read all
-            # backups. If the trust document cannot be written, the extra slots are harmless.
+    copies = call.all_copies()
+    outcomes = call.change_trust(
+        root_key, lambda place, kit: _add(call, place, kit, recipient, only_new=only_new), copies
+    )
+    return show_outcomes(call, copies, outcomes)
+
+
+def _add(
+    call: RepositoryCall, place: RepositoryPlace, kit: KitFile, recipient: TrustedRecipient, *, only_new: bool
+) -> Outcome:
+    opened, label = place.repository, recipient.label
+    is_repeated = recipient in opened.trust.recipients and not call.location  # for a copy that was away
+    if not is_repeated and any(one.public == recipient.public or one.label == label for one in opened.trust.recipients):
+        raise errors.USAGE.error(
+            f"the repository already has a recipient with the name `{label}` or with this key",
+            where=opened.store.location,
+            next_step=advice(
+                "list the recipients with `backstay recipient list REPO`; for a new key, choose another name"
+            ),
+        )
+    plan = plan_rewrap(opened, () if only_new else (recipient,), remove_stale=False)
+    count, failed = len(plan.missing), 0
+    if not call.dry_run:
+        require_answer(recipient, opened.services, os.urandom)
+        # Write the new recipient's slots before the trust document, so that every recipient in this document can read all
+        # backups. If the trust document cannot be written, the extra slots are harmless.
+        with call.progress() as progress:
             done = rewrap(opened, plan, progress)
-            progress.finish()
-            count, failed = done.added, len(done.failures)
-            if done.failures and not count:
-                raise done.failures[0][1]
-            put_trust(opened, root, now=call.now(), recipients=(*opened.trust.recipients, recipient))
-            remember_trust(call.access, opened)
+        count, failed = done.added, len(done.failures)
+        if done.failures and not count:
+            raise done.failures[0][1]
+        if not is_repeated:
+            put_trust(opened, kit.keys.root, now=call.now(), recipients=(*opened.trust.recipients, recipient))
     word = "Would add" if call.dry_run else "Added"
     lost = f"; {failed} older keys could not be opened" if failed else ""
     if failed:
-        finish = suggest(OWN, "backstay recipient rewrap {} --keep-old --identity FILE", call.name)
+        finish = suggest(OWN, "backstay recipient rewrap {} --keep-old --identity FILE", place.name)
         call.reporting.warn(f"{label} cannot read all older backups yet; with a key that opens them, run `{finish}`")
-    call.show(
+    return Outcome(
         {**_recipient_plain(recipient), "epochs": count, "failed": failed, "changed": not call.dry_run},
-        lambda: f"{word} {label} ({recipient.id}); keys of older backups that it gets: {count}{lost}",
+        f"{word} {label} ({recipient.id}); keys of older backups that it gets: {count}{lost}",
+        ExitStatus.WARNINGS if failed else ExitStatus.OK,
     )
-    return ExitStatus.WARNINGS if failed else ExitStatus.OK
 
 
 @repository_command(
     examples="""
-    backstay recipient remove /mnt/backups audit --root-key recovery.txt
+    backstay recipient remove audit --root-key recovery.txt
     backstay recipient remove /mnt/backups audit --root-key recovery.txt --remove-slots
     """,
     changes=True,
 )
-@root_key_option
+@kits_option
 @switch_option(
     "--remove-slots",
     "remove_slots_too",
-    help="Also end the recipient's access to older backups, unless it has already copied their keys.",
+    help="With REPO: also end the recipient's access to older backups. Without REPO, the command always does that.",
 )
+@copies_argument(most_following=1)
 @click.argument("label")
-def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too: bool) -> None:
-    """Remove a recipient, by label or id, from REPO. It cannot read the backups that start afterwards. To end its access to older
-    backups too, add --remove-slots, or run `recipient rewrap` later.
+def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...], remove_slots_too: bool) -> int:
+    """Take the access of a recipient away, by its label or id: in every copy, and for old and new backups. What it has already
+    copied stays readable. With REPO, it loses only the new backups of that repository, unless you add --remove-slots.
 
-    Two recipients must remain, one of them offline.
+    Two recipients must remain, one of them offline. For operator.key and the recovery kit, use `recipient replace`. The exit status
+    is 3 if a copy was left out, or if the recipient keeps some access although no REPO was named.
     """
-    root = read_root_key(root_key)
-    with call.opened() as opened:
-        gone = [recipient for recipient in opened.trust.recipients if label in (recipient.label, recipient.id)]
-        if len(gone) != 1:
-            raise errors.USAGE.error(
-                f"the repository has {f'{len(gone)} recipients' if gone else 'no recipient'} with the name or id `{label}`",
-                where=call.location,
-                next_step=advice("give the id of one recipient from `backstay recipient list REPO`"),
-            )
-        rest = tuple(recipient for recipient in opened.trust.recipients if recipient not in gone)
+    copies = call.all_copies()
+    removed: list[TrustedRecipient] = []
+
+    def work(place: RepositoryPlace, kit: KitFile) -> Outcome | None:
+        if not (gone := _named(place.repository, label, or_removed=not call.location)):
+            return None
+        outcome = _remove(call, place.repository, kit, gone, with_slots=remove_slots_too or not call.location)
+        removed.extend(gone)
+        return outcome
+
+    outcomes = {name: outcome for name, outcome in call.change_trust(root_key, work, copies).items() if outcome}
+    if not outcomes:
+        raise next(iter(copies.failures.values()), None) or _not_one_recipient(0, label, call.location)
+    status = show_outcomes(call, copies, outcomes)
+    if any(map(is_of_kit, removed)):
+        call.reporting.warn(advice(_ROOT_KEY_STAYS))
+    for setting in settings_with([recipient.public for recipient in removed], call.access.find_configuration()):
+        call.reporting.warn(f"{label} still opens new files, because backstay.toml names its key in {setting}")
+        status = status if call.location else ExitStatus.WARNINGS
+    if call.location and not remove_slots_too:
+        call.reporting.note(f"{label} still opens the older backups; `backstay recipient rewrap` ends that")
+    call.reporting.note("backups that its owner has copied stay readable, as do a bucket's deleted versions of them")
+    call.note_other_copies()
+    return status
+
+
+def _named(repository: Repository, label: str, *, or_removed: bool) -> list[TrustedRecipient]:
+    """The recipient with this label or id, if any. With `or_removed`, also earlier ones, whose slots may still exist."""
+    present = repository.trust.recipients
+    found = [recipient for recipient in present if label in (recipient.label, recipient.id)]
+    if len(found) > 1:
+        raise _not_one_recipient(len(found), label, repository.store.location)
+    staying = {recipient.id for recipient in present}
+    for trust in repository.trust_history if or_removed else ():
+        found += (one for one in trust.recipients if label in (one.label, one.id) and one.id not in staying)
+    return list(dict.fromkeys(found))
+
+
+def _not_one_recipient(count: int, label: str, where: str) -> errors.BackstayError:
+    return errors.USAGE.error(
+        f"the repository has {f'{count} recipients' if count else 'no recipient'} with the name or id `{label}`",
+        where=where,
+        next_step=advice("give the id of one recipient from `backstay recipient list REPO`"),
+    )
+
+
+def _remove(
+    call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequence[TrustedRecipient], *, with_slots: bool
+) -> Outcome:
+    rest = tuple(recipient for recipient in opened.trust.recipients if recipient not in gone)
+    try:
         if opened.is_sealed:
             require_recipients(rest)
-        require_root(opened, root)
-        own = [
-            name for name in slot_names(opened) if remove_slots_too and object_names.slot_recipient(name) == gone[0].id
-        ]
-        removed, kept = len(own), 0
-        if not call.dry_run:
-            put_trust(opened, root, now=call.now(), recipients=rest)
-            remember_trust(call.access, opened)
-            done = rewrap(opened, RewrapPlan(0, (), tuple(own)))
-            removed, kept = done.removed, len(done.kept)
+    except errors.RecipientsTooFew as problem:
+        command = suggest(OWN, "backstay recipient replace {} --root-key {}", gone[0].label, kit.path)
+        problem.next_step = f"put a new key in its place with `{command}`"
+        raise
+    ids = {recipient.id for recipient in gone}
+    own = [name for name in slot_names(opened) if with_slots and object_names.slot_recipient(name) in ids]
+    removed, kept = len(own), 0
+    if not call.dry_run:
+        if rest != opened.trust.recipients:
+            put_trust(opened, kit.keys.root, now=call.now(), recipients=rest)
+        done = rewrap(opened, RewrapPlan(0, (), tuple(own)))
+        removed, kept = done.removed, len(done.kept)
     word = "Would remove" if call.dry_run else "Removed"
     stay = f", {kept} kept, because they are locked or no other recipient has the key" if kept else ""
-    call.show(
+    return Outcome(
         {**_recipient_plain(gone[0]), "slots_removed": removed, "slots_kept": kept, "changed": not call.dry_run},
-        lambda: f"{word} {gone[0].label} ({gone[0].id}); {removed} key files deleted{stay}",
+        f"{word} {gone[0].label} ({gone[0].id}); {removed} key files deleted{stay}",
+        ExitStatus.WARNINGS if kept and not call.location else ExitStatus.OK,
     )
-    if gone[0].offline and gone[0].label == RECOVERY_LABEL:
-        call.reporting.warn(_ROOT_KEY_STAYS)
-    call.note_other_copies()
 
 
 @repository_command(
     examples="""
-    backstay recipient rewrap /mnt/backups --identity operator.key --dry-run
+    backstay recipient rewrap --identity operator.key --dry-run
     backstay recipient rewrap s3://bucket/etcd --identity operator.key
     backstay recipient rewrap s3://bucket/etcd --identity operator.key --keep-old
     """,
     changes=True,
 )
 @switch_option("--keep-old", help="Let removed recipients still read older backups.")
+@copies_argument()
 def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
-    """Apply the present list of recipients of REPO to older backups: new recipients can open them, removed ones
-    cannot. This includes recipients that were added with --only-new; --dry-run names all who would gain access.
+    """Apply the present list of recipients to older backups, in every copy or only in REPO: new recipients can open them, removed
+    ones cannot. This includes recipients that were added with --only-new; --dry-run names all who would gain access.
 
     The backups of each day have their own key, and each recipient has a small file with an encrypted copy of that key. The
     command only adds and deletes these files. It keeps the file of a removed recipient if no other recipient has that key, or if
     the storage locks the file. A removed recipient can still open the backups that it copied earlier. The exit status is 3 when
     something could not be done.
     """
-    with call.progress() as progress, call.opened() as opened:
-        plan = plan_rewrap(opened, opened.trust.recipients, remove_stale=not keep_old)
-        done = None if call.dry_run else rewrap(opened, plan, progress)
+
+    def work(place: RepositoryPlace) -> Outcome:
+        plan = plan_rewrap(place.repository, place.repository.trust.recipients, remove_stale=not keep_old)
+        with call.progress() as progress:
+            done = None if call.dry_run else rewrap(place.repository, plan, progress)
         if done is not None and done.failures and not done.added + done.removed:
             raise done.failures[0][1]
-    call.show(_rewrapped_plain(plan, done), lambda: _rewrapped_text(plan, done))
-    return ExitStatus.WARNINGS if done is not None and (done.failures or done.kept) else ExitStatus.OK
+        status = ExitStatus.WARNINGS if done is not None and (done.failures or done.kept) else ExitStatus.OK
+        return Outcome(_rewrapped_plain(plan, done), _rewrapped_text(plan, done), status)
+
+    copies = call.all_copies()
+    return show_outcomes(call, copies, copies.run_in_repositories(work))
 
 
 def _rewrapped_plain(plan: RewrapPlan, done: Rewrapped | None) -> dict[str, Plain]:
@@ -286,41 +357,46 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
 
 @repository_command(
     examples="""
-    backstay recipient rotate /mnt/backups --root-key recovery.txt
+    backstay recipient rotate --root-key recovery.txt
     backstay recipient rotate s3://bucket/etcd --root-key recovery.txt --writer-key
     """,
     changes=True,
 )
-@root_key_option
+@kits_option
 @switch_option(
     "--writer-key",
     help="Also give this host a new signing key; existing backups stay valid, but new ones need the new key.",
 )
-def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
-    """Make each host encrypt its next backup in REPO with a new key. Without this command, a host changes its key once a day.
+@copies_argument()
+def rotate(call: RepositoryCall, *, root_key: tuple[Path, ...], writer_key: bool) -> int:
+    """Make each host encrypt its next backup with a new key, in every copy or only in REPO. Without this command, a host changes
+    its key once a day. It takes nobody's access away; `recipient replace` and `recipient remove` do.
 
     A host keeps today's key in its state directory, so run this command there with --writer-key if somebody may have copied that
     directory. The stolen key cannot decrypt later backups. Older backups do not change.
     """
-    root = read_root_key(root_key)
-    with call.opened() as opened:
-        require_root(opened, root)
-        state = call.state(opened)
+
+    def work(place: RepositoryPlace, kit: KitFile) -> Outcome:
+        opened, state = place.repository, place.state
         state.settle(opened)
         plan = plan_rotation(opened, state, os.urandom) if writer_key else None
         if not call.dry_run:
             if plan is None:
-                put_trust(opened, root, now=call.now())
+                put_trust(opened, kit.keys.root, now=call.now())
             else:
-                put_key(opened, state, root, plan, now=call.now(), entropy=os.urandom)
-            remember_trust(call.access, opened)
-    label = "" if plan is None else plan.writer.label
-    word = "Would change" if call.dry_run else "Changed"
-    text = f"{word} the encryption key: each host uses a new one from its next backup on"
-    if plan is not None:
-        text += f"; {label} gets a new signing key"
-    call.reporting.note(advice("this takes nobody's access away; `backstay recipient remove` does"))
-    call.show(
-        {"trust": opened.trust.number + (not call.dry_run), "writer": label or None, "changed": not call.dry_run},
-        lambda: text,
+                put_key(opened, state, kit.keys.root, plan, now=call.now(), entropy=os.urandom)
+        label = "" if plan is None else plan.writer.label
+        word = "Would change" if call.dry_run else "Changed"
+        text = f"{word} the encryption key: each host uses a new one from its next backup on"
+        if plan is not None:
+            text += f"; {label} gets a new signing key"
+        number = opened.trust.number + (not call.dry_run)
+        return Outcome({"trust": number, "writer": label or None, "changed": not call.dry_run}, text)
+
+    copies = call.all_copies()
+    outcomes = call.change_trust(root_key, work, copies)
+    replace = suggest(OWN, "backstay recipient replace --root-key {}", root_key[0])
+    call.reporting.note(
+        f"this takes nobody's access away. If somebody has had operator.key or the kit, run `{replace}`"
     )
+    return show_outcomes(call, copies, outcomes)

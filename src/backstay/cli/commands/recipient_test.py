@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 
 from backstay import errors
 from backstay.backups.companions.recovery_kit import second_key_findings
+from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.output.copies import warn_of_failures
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.crypto.key_slots import SlotIdentity
@@ -23,17 +26,17 @@ from backstay.repository.points.companions import companions_of
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedRecipient
-from backstay.resolve.repositories import Access, asked_identities, read_root_key, state_of
+from backstay.resolve.kits import read_kit_file
+from backstay.resolve.repositories import Access, asked_identities, state_of
 
 
 @repository_command(
     examples="""
-    backstay recipient test /mnt/backups --identity recovery.txt
+    backstay recipient test --identity recovery.txt
     backstay recipient test /mnt/backups --identity recovery.txt --root-key recovery.txt
     backstay recipient test s3://bucket/etcd --identity kms --dry-run
     """,
     changes=True,
-    reads_backup=True,
 )
 @click.option(
     "--root-key",
@@ -41,48 +44,71 @@ from backstay.resolve.repositories import Access, asked_identities, read_root_ke
     metavar="FILE",
     help="Sign the result with the root key in FILE; needed if REPO does not trust this host.",
 )
+@copies_argument()
 def command(call: RepositoryCall, *, root_key: Path | None) -> int:
-    """Test that the given identities open the backups of REPO, for example that the printed recovery kit still works.
+    """Test that the given identities open the backups in every copy, or only in REPO, for example that the printed recovery kit
+    still works.
 
-    The command opens one backup of each day. The result is stored in REPO with its date, and `recipient list` and `kit` show
-    it; --dry-run stores nothing. The exit status is 7 if one of the given key files cannot decrypt a backup.
+    The command opens one backup of each day. The result is stored with its date, and `recipient list` and `kit` show
+    it; --dry-run stores nothing. The exit status is 7 if one of the given key files cannot decrypt a backup. A further copy that
+    is away, or has other keys, gets only a warning.
     """
-    tried: list[tuple[TrustedRecipient, list[EpochProof]]] = []
-    with call.opened() as opened:
-        catalogue = read_catalogue(opened)
-        for recipient, identities in owners(
-            opened, (*call.access.identities(), *asked_identities(call.access, opened))
-        ):
-            tried.append((recipient, prove(opened, catalogue, recipient, identities)))
-        foreign = _foreign_files(opened, call.access)
-        for name in foreign:
-            call.reporting.warn(f"{name} opens no backup: it has no key of a recipient of this repository")
-        for newest in {point.cluster: point for point in catalogue.points}.values():
-            with suppress(errors.BackstayError):  # the table shows a key that does not open it
-                for finding in second_key_findings(newest.cluster, companions_of(PointReader(opened, newest))):
-                    call.reporting.note(finding.sentence, code=finding.code)
-        proof = KeyProof(
-            call.now(), tuple(_summary(trusted_recipient, epochs) for trusted_recipient, epochs in tried if epochs)
+    copies = call.all_copies()
+    tests = copies.run_in_repositories(
+        lambda place: _test(call, place.repository, copies.access_to(place.name), root_key)
+    )
+    first = next(iter(tests.values()))
+    foreign = [name for name in first.foreign if all(name in test.foreign for test in tests.values())]
+    for name in foreign:
+        call.reporting.warn(f"{name} opens no backup: it has no key of a recipient of this repository")
+    call.show(_as_data(first), lambda: _table(tests))
+    warn_of_failures(copies, call.reporting, "was not tested")
+    if (problem := copies.failures.get(copies.names[0])) and not isinstance(problem, errors.KeyUnavailable):
+        raise problem
+    epochs = (epoch for test in tests.values() for _, found in test.tried for epoch in found)
+    return ExitStatus.OK if not foreign and all(epoch.opened for epoch in epochs) else ExitStatus.KEY_OR_PERMISSION
+
+
+class _Test(NamedTuple):
+    """The result in one repository. `foreign` are the given files that have no key for it."""
+
+    tried: list[tuple[TrustedRecipient, list[EpochProof]]]
+    foreign: list[str]
+    is_recorded: bool
+
+
+def _test(call: RepositoryCall, opened: Repository, access: Access, root_key: Path | None) -> _Test:
+    catalogue = read_catalogue(opened)
+    found = owners(opened, (*access.identities(), *asked_identities(access, opened)))
+    tried = [(recipient, prove(opened, catalogue, recipient, identities)) for recipient, identities in found]
+    for newest in {point.cluster: point for point in catalogue.points}.values():
+        with suppress(errors.BackstayError):  # the table shows a key that does not open it
+            for finding in second_key_findings(newest.cluster, companions_of(PointReader(opened, newest))):
+                call.reporting.note(finding.sentence, code=finding.code)
+    proof = KeyProof(call.now(), tuple(_summary(recipient, epochs) for recipient, epochs in tried if epochs))
+    is_recorded = not call.dry_run and bool(proof.recipients) and _store(call, opened, proof, access, root_key)
+    return _Test(tried, _foreign_files(opened, access), is_recorded)
+
+
+def _store(call: RepositoryCall, opened: Repository, proof: KeyProof, access: Access, root_key: Path | None) -> bool:
+    """Returns whether the proof was stored."""
+    key = _signing_key(opened, access, root_key)
+    if key is None:
+        call.reporting.note(
+            "the result of the test was not stored, because the repository does not trust this host; to store "
+            "the result, run the test again with --root-key FILE"
         )
-        key = None if call.dry_run or not proof.recipients else _signing_key(opened, call.access, root_key)
-        if key is not None:
-            try:
-                put_proof(opened, proof, key, os.urandom)
-            except errors.BackstayError as problem:  # a full storage must not hide the result
-                call.reporting.warn(f"the result of the test was not stored in the repository: {problem}")
-                key = None
-        elif not call.dry_run and proof.recipients:
-            call.reporting.note(
-                "the result of the test was not stored, because the repository does not trust this host; to store "
-                "the result, run the test again with --root-key FILE"
-            )
-    data: dict[str, Plain] = {
-        "recipients": [_plain(trusted_recipient, epochs) for trusted_recipient, epochs in tried],
-        "recorded": key is not None,
-    }
-    call.show(data, lambda: _table(tried))
-    is_proven = not foreign and all(epoch.opened for _, found in tried for epoch in found)
-    return ExitStatus.OK if is_proven else ExitStatus.KEY_OR_PERMISSION
+        return False
+    try:
+        put_proof(opened, proof, key, os.urandom)
+    except errors.BackstayError as problem:  # a full storage must not hide the result
+        call.reporting.warn(f"the result of the test was not stored in the repository: {problem}")
+        return False
+    return True
+
+
+def _as_data(test: _Test) -> dict[str, Plain]:
+    return {"recipients": [_plain(recipient, epochs) for recipient, epochs in test.tried], "recorded": test.is_recorded}
 
 
 def owners(
@@ -117,7 +143,7 @@ def _foreign_files(repository: Repository, access: Access) -> list[str]:
 
 def _signing_key(repository: Repository, access: Access, root_key: Path | None) -> SigningKey | None:
     if root_key is not None:
-        return read_root_key(root_key)
+        return read_kit_file(root_key).keys.root
     state = state_of(access, repository)
     key = state.signing_key() if state.has_signing_key() else None
     writer = repository.trust.writer(key.public) if key is not None else None
@@ -139,12 +165,15 @@ def _plain(recipient: TrustedRecipient, epochs: list[EpochProof]) -> dict[str, P
     }
 
 
-def _table(tried: list[tuple[TrustedRecipient, list[EpochProof]]]) -> str:
-    if not any(epochs for _, epochs in tried):
+def _table(tests: Mapping[str, _Test]) -> str:
+    rows = []
+    for name, test in tests.items():
+        where = [name] if len(tests) > 1 else []
+        rows += [
+            (recipient.label, *where, str(epoch.epoch), "opens" if epoch.opened else "DOES NOT OPEN", epoch.why)
+            for recipient, epochs in test.tried
+            for epoch in epochs
+        ]
+    if not rows:
         return "Nothing is encrypted yet."
-    rows = [
-        (recipient.label, str(epoch.epoch), "opens" if epoch.opened else "DOES NOT OPEN", epoch.why)
-        for recipient, epochs in tried
-        for epoch in epochs
-    ]
-    return columns(("RECIPIENT", "DAILY KEY", "", ""), rows)
+    return columns(("RECIPIENT", *(["COPY"] if len(tests) > 1 else []), "DAILY KEY", "", ""), rows)

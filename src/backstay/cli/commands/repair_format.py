@@ -11,12 +11,12 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.repository.trust.update import require_root
 from backstay.resolve.format_upgrade import FormatUpgrade, plan_upgrade, upgrade_format
-from backstay.resolve.repositories import read_root_key
+from backstay.resolve.kits import read_kit_file
 
 
 def switch_format(call: RepositoryCall, root_key: Path | None) -> None:
     """Show the plan, ask, and switch. A dry run needs no `root_key`, but checks one that is given."""
-    root = None if root_key is None else read_root_key(root_key)
+    root = None if root_key is None else read_kit_file(root_key).keys.root
     with call.opened() as opened:
         if root is not None:
             require_root(opened, root)

@@ -4,35 +4,37 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterable
 from pathlib import Path
 
 import click
 
 from backstay import errors
-from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
+from backstay.backups.all_copies.backups import Backup
+from backstay.backups.all_copies.repository_place import RepositoryPlace
+from backstay.cli.options.backup_arguments import copies_argument
+from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
 from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import time_plain
+from backstay.cli.output.copies import Outcome, show_outcomes
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
-from backstay.errors.suggest import advice
-from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.repository import Repository
-from backstay.repository.trust.documents import TrustedWriter
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.repository.trust.revocation import ArchiveLoss, archive_loss, put_revocation
-from backstay.repository.trust.update import Revocation, plan_revocation, require_root
-from backstay.resolve.repositories import read_root_key, remember_trust
+from backstay.repository.trust.update import Revocation, plan_revocation
+from backstay.resolve.kits import KitFile
 
 _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
 
 
 @repository_command(
     examples="""
-    backstay revoke /mnt/backups control-plane-2 --root-key recovery.txt --dry-run
+    backstay revoke control-plane-2 --root-key recovery.txt --dry-run
     backstay revoke s3://bucket/etcd control-plane-2 --from 5d1c9f3a77e2b014-118 --root-key recovery.txt
     """,
     changes=True,
 )
-@root_key_option
+@kits_option
 @click.option(
     "--from",
     "since",
@@ -41,39 +43,64 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
     help="The id of the first backup that is no longer trusted. Ids have the form SERIES-NUMBER; if the host wrote several "
     "series, repeat the option for each.",
 )
+@copies_argument(most_following=1)
 @click.argument("writer")
-def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: Path) -> None:
-    """Stop trusting a host. WRITER is its name in REPO, or its key. What the host has stored so far stays valid, unless you add
-    --from BACKUP. With that option, you lose BACKUP, WRITER's later backups, and the changes that only WRITER has
-    archived. The files stay as evidence. Backups of other hosts stay valid. Use --dry-run first: it
-    lists the backups that you could no longer restore; with --identity, also the periods of the archive.
+def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: tuple[Path, ...]) -> int:
+    """Stop trusting a host, in every copy or only in REPO. WRITER is its name, or its key. What the host has stored so far stays
+    valid, unless you add --from BACKUP. With that option, you lose BACKUP, WRITER's later backups, and the changes that only WRITER
+    has archived. The files stay as evidence. Backups of other hosts stay valid. Use --dry-run first: it lists the backups that you
+    could no longer restore, and the periods of the archive. The exit status is 3 if a copy was left out.
     """
-    root = read_root_key(root_key)
-    with call.opened() as opened:
-        require_root(opened, root)
-        found = _writer(opened, writer)
-        catalogue = read_catalogue(opened)
-        plan = plan_revocation(catalogue, found, _first_revoked(since))
-        loss = archive_loss(opened, catalogue, plan.writer) if since else ArchiveLoss()
+    copies = call.all_copies()
+    _first_revoked(since)
+    backups = [] if call.location else [copies.choose(wanted) for wanted in since]
+    known: set[str] = set()
+
+    def work(place: RepositoryPlace, kit: KitFile) -> Outcome | None:
+        opened = place.repository
+        known.update(one.label for one in opened.trust.writers)
+        found = [one for one in opened.trust.writers if writer in (one.label, one.key)]
+        if len(found) > 1:
+            raise _not_one_host(len(found), writer, known)
+        if not found:
+            return None
+        first = since if call.location else [_id_in(place.name, backup, writer) for backup in backups]
+        plan = plan_revocation(place.catalogue, found[0], _first_revoked(first))
+        loss = archive_loss(opened, place.catalogue, plan.writer) if since else ArchiveLoss()
         if not call.dry_run:
+            root = kit.keys.root
             put_revocation(opened, root, plan.writer, keeps_batches=not since, now=call.now(), entropy=os.urandom)
-            remember_trust(call.access, opened)
-    call.show(_revoked_plain(plan, loss, call.dry_run), lambda: _revoked_text(plan, loss, call.dry_run))
+        return Outcome(_revoked_plain(plan, loss, call.dry_run), _revoked_text(plan, loss, call.dry_run))
+
+    outcomes = {name: outcome for name, outcome in call.change_trust(root_key, work, copies).items() if outcome}
+    if not outcomes:
+        raise next(iter(copies.failures.values()), None) or _not_one_host(0, writer, known)
+    for name in copies.repository_names:
+        if name not in outcomes and name not in copies.failures:
+            call.reporting.warn(f"{name} has no host with the name or key `{writer}`, so nothing was changed there")
     call.note_other_copies()
+    return show_outcomes(call, copies, outcomes)
 
 
-def _writer(repository: Repository, wanted: str) -> TrustedWriter:
-    found = [writer for writer in repository.trust.writers if wanted in (writer.label, writer.key)]
-    if len(found) != 1:
-        known = ", ".join(writer.label for writer in repository.trust.writers)
-        raise errors.USAGE.error(
-            f"the repository has {f'{len(found)} hosts' if found else 'no host'} with the name or key `{wanted}`",
-            next_step=f"give the name or key of one of these hosts: {known}",
-        )
-    return found[0]
+def _not_one_host(count: int, wanted: str, known: Iterable[str]) -> errors.BackstayError:
+    return errors.USAGE.error(
+        f"the repository has {f'{count} hosts' if count else 'no host'} with the name or key `{wanted}`",
+        next_step=f"give the name or key of one of these hosts: {', '.join(sorted(known))}",
+    )
 
 
-def _first_revoked(since: tuple[str, ...]) -> dict[str, int]:
+def _id_in(name: str, backup: Backup, writer: str) -> str:
+    """The id of `backup` in the repository `name`. Without it, nobody knows which backups are suspect there."""
+    for copy in backup.copies:
+        if copy.place == name:
+            return copy.id
+    command = suggest(OWN, "backstay revoke {} {} --from BACKUP --root-key KIT", name, writer)
+    raise errors.POINT_NOT_FOUND.error(
+        f"it has no copy of {backup.first.id}", next_step=f"name its first suspect backup with `{command}`"
+    )
+
+
+def _first_revoked(since: Iterable[str]) -> dict[str, int]:
     positions: dict[str, int] = {}
     for text in since:
         found = _POINT.fullmatch(text)

@@ -86,7 +86,10 @@ class CopiesArgument(CompletedArgument):
             raise click.UsageError("The first argument is empty. Is a variable not set?", ctx)
         if self._most_following is not None and len(arguments) > self._most_following:
             return words
-        if arguments and ("/" in arguments[0] or os.path.isdir(arguments[0])):
+        others = (other for other in ctx.command.params if other is not self)
+        following = sum(isinstance(other, click.Argument) and other.required for other in others)
+        may_be_directory = len(arguments) > following  # in `revoke cp2`, a directory cp2 is no repository
+        if arguments and ("/" in arguments[0] or (may_be_directory and os.path.isdir(arguments[0]))):
             return words
         names = _configured_names(ctx, words)
         is_left_out = names and not names.intersection(arguments[:1])

@@ -6,7 +6,7 @@
 
 @at_option               -> at: str              the backup that the user names; `repository.points.selection` finds it
 @cluster_option          -> cluster: str         empty for all clusters
-@root_key_option         -> root_key: Path       the key that signs changes of trust
+@kits_option             -> root_key: tuple      the files of the recovery kits, for `RepositoryCall.change_trust`
 @repository_options      -> access: Access       the options for opening a repository, for a command that also accepts other sources
 """
 
@@ -14,11 +14,11 @@ from __future__ import annotations
 
 import functools
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 import click
 
@@ -32,14 +32,18 @@ from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import Format
 from backstay.cli.output.reporter import Reporting
 from backstay.repository.object_names import DESCRIPTION
-from backstay.resolve.repositories import Access, opened_repository, state_of
+from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
 from backstay.resolve.repository_names import look_up
 
 if TYPE_CHECKING:
+    from backstay.backups.all_copies.repository_place import RepositoryPlace
     from backstay.backups.create.host_state import WriterState
     from backstay.repository.repository import Repository
     from backstay.resolve.all_copies import AllCopies
     from backstay.resolve.copy_choice import CopyChoice
+    from backstay.resolve.kits import KitFile
+
+Result = TypeVar("Result")
 
 KEYS = "Keys and state"
 NETWORK = "Network"
@@ -99,8 +103,27 @@ class RepositoryCall(Call):
 
         return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 
+    def change_trust(
+        self, kit_files: Sequence[Path], work: Callable[[RepositoryPlace, KitFile], Result], copies: AllCopies
+    ) -> dict[str, Result]:
+        """The result of `work` in each repository of `copies`, with its kit. The kit opens the backups too."""
+        from backstay.resolve.kits import Kits
+
+        kits = Kits(kit_files)
+
+        def with_kit(place: RepositoryPlace) -> Result:
+            kit = kits.of(place.repository, "" if self.location else place.name)
+            place.repository.add_identities(kit.keys.identities)
+            try:
+                return work(place, kit)
+            finally:
+                if self.is_change:
+                    remember_trust(copies.access_to(place.name), place.repository)
+
+        return copies.run_in_repositories(with_kit)
+
     def note_other_copies(self) -> None:
-        """For a command that ends somebody's access: name the repositories of backstay.toml that it has left as they are."""
+        """For a command that ends somebody's access in a named repository: name those of backstay.toml that it has left out."""
         if (named := self.access.named) is None:
             return
         from backstay.config.model import Form
@@ -109,9 +132,7 @@ class RepositoryCall(Call):
         entries = named.configuration.repositories.values()
         others = [entry.name for entry in entries if entry.name != self.name and entry.form is not Form.PLAIN]
         if others:
-            self.reporting.note(
-                f"this concerns only {self.name}; repeat it for {enumerated(others)}, with the kit of each"
-            )
+            self.reporting.note(f"this concerns only {self.name}; leave out that name to include {enumerated(others)}")
 
     def warn_of_wrong_keys(self, repository: Repository) -> None:
         """For a command that goes on without a key: say so if no given one belongs to `repository`."""
@@ -162,12 +183,13 @@ at_option = click.option(
     metavar="BACKUP",
     help="Which backup: latest, a tag, an id, a revision, a time such as yesterday or 2h (ago), or before-delete:KEY.",
 )
-root_key_option = click.option(
+kits_option = click.option(
     "--root-key",
     type=click.Path(path_type=Path),
     required=True,
+    multiple=True,
     metavar="FILE",
-    help="The recovery kit that `backstay init` wrote, or a file with the root key from this kit.",
+    help="The recovery kit, or a file with the root key from it. Repeat it if the copies have different kits.",
 )
 cluster_option = click.option("--cluster", default="", metavar="NAME", help="Use only backups of this cluster.")
 

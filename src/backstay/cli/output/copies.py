@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+import textwrap
+from collections.abc import Callable, Collection, Mapping
+from typing import NamedTuple
 
 from backstay.backups.all_copies.backups import Backup, BackupCopy
 from backstay.cli.context import Call
+from backstay.cli.options.repository import RepositoryCall
 from backstay.cli.options.shared import Format
 from backstay.cli.output.backups import point_plain
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.times import time_plain
 from backstay.errors import ExitStatus
@@ -40,6 +44,35 @@ def warn_of_failures(copies: AllCopies, reporting: Reporting, effect: str, *, ag
         step = f"; when that is mended, run `{again}`" if again else ""
         reporting.warn(f"{name} {effect}: {problem}{step}", code=problem.kind.code)
     return ExitStatus.WARNINGS if copies.failures else ExitStatus.OK
+
+
+class Outcome(NamedTuple):
+    """What a command about keys has done in one repository: for JSON, and for people."""
+
+    data: dict[str, Plain]
+    text: str
+    status: ExitStatus = ExitStatus.OK
+
+
+def show_outcomes(call: RepositoryCall, copies: AllCopies, outcomes: Mapping[str, Outcome]) -> ExitStatus:
+    """Print the outcome in the named repository, or in each. JSON has the fields of the first, and then all as `repositories`."""
+    first = next(iter(outcomes.values()))
+    if call.location:
+        call.show(first.data, lambda: first.text)
+    else:
+        each: list[Plain] = [{"name": name, **outcome.data} for name, outcome in outcomes.items()]
+        texts = (_under_name(name, outcome.text) for name, outcome in outcomes.items())
+        call.show({**first.data, "repositories": each}, lambda: "\n".join(texts))
+    for name, problem in copies.failures.items():
+        step = problem.next_step and f"; {problem.next_step}"
+        call.reporting.warn(
+            f"{name} was left out: {problem}{step}. Then run this command again", code=problem.kind.code
+        )
+    return ExitStatus.WARNINGS if copies.failures else max(outcome.status for outcome in outcomes.values())
+
+
+def _under_name(name: str, text: str) -> str:
+    return f"{name}:\n{textwrap.indent(text, '  ')}" if "\n" in text else paragraph(f"{name}: {text}")
 
 
 def show_of_first(call: Call, copies: AllCopies, data: object, table: Callable[[], str]) -> None:

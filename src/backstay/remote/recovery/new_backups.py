@@ -7,12 +7,12 @@ from dataclasses import replace
 from datetime import datetime
 
 from backstay import errors
+from backstay.crypto.recovery_kit import kits_in
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.remote.deployment import deploy_host, plan_hosts, read_setup
 from backstay.remote.hosts import Hosts
 from backstay.remote.recovery import steps
 from backstay.remote.recovery.request import Request
-from backstay.resolve.recovery.backup_setup import root_keys_in
 
 
 def back_up_hosts(hosts: Hosts, names: Sequence[str], request: Request) -> tuple[list[str], list[str]]:
@@ -43,7 +43,7 @@ def start_new_backups(
         setup = next(filter(None, (hosts[name].call(read_setup) for name in survivors_first)), None)
         if setup is None:
             return f"no backups are set up on {names}. Where you have backstay.toml, run `{command}`"
-        kits = root_keys_in(identities)
+        kits = [kit.root for text in identities for kit in kits_in(text)]
         credentials = setup.variables or variables
         plans = plan_hosts(
             replace(hosts, connected={name: hosts[name] for name in new}), setup, kits, credentials, is_recovered=True

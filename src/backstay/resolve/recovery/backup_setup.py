@@ -6,8 +6,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,12 +15,12 @@ from backstay import errors
 from backstay.backups.deploy.environment import storage_variables
 from backstay.blobs import parse_location
 from backstay.config.model import Cluster, Form, RepositoryEntry
-from backstay.crypto.signatures import SigningKey, read_signing_keys
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.host import Host
 from backstay.host.manual import ManualHost
 from backstay.resolve.key_files import is_lasting
+from backstay.resolve.kits import KIT_FILE, kit_file_name, readable_kits
 from backstay.resolve.recovery.configured_backups import host_configuration
 from backstay.resolve.repositories import Access
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
@@ -61,27 +60,36 @@ def has_all_keys(cluster: Cluster, access: Access) -> bool:
 
 
 def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True) -> list[Command]:
-    """`admit` for each repository, `init` for each that was lost with the old machine, then `deploy systemd` `as_service`.
+    """`admit` for the repositories, `init` for each that was lost with the old machine, then `deploy systemd` `as_service`.
 
     The kits are looked for beside the identities of `access`. `init` refuses a location that is not empty.
     """
     schemes = {entry.location.partition("://")[0] for entry in cluster.repositories}
     variables = sorted(name for scheme in schemes for name in storage_variables(scheme, access.environment))
     sudo = fragment("sudo --preserve-env={} ", ",".join(variables)) if variables else fragment("sudo ")
-    names, lost = [entry.name for entry in _repositories(cluster)], _lost_repositories(cluster)
+    lost = _lost_repositories(cluster)
     given = [Path(name).expanduser() for name in access.identity_files if is_lasting(name)]
-    kept = [name for name in names if name not in lost]
-    commands = [suggest(OWN, "backstay admit {} --root-key {}", name, _kit(name, names, given)) for name in kept]
+    kits = {entry.name: _kit(entry.name, given) for entry in _repositories(cluster) if entry.name not in lost}
+    is_only_cluster = access.configuration is not None and len(access.configuration.clusters) == 1
+    commands = _admissions(kits, are_all=is_only_cluster and not lost)
     keys = SYSTEM_CONFIGURATION.parent if as_service else Path()
     for name in lost:
         has_model = bool(commands)  # `init` takes over the keys of a repository that this host writes to
         identity = options("--new-identity", [] if has_model else [keys / "operator.key"])
-        kit = keys / f"recovery-{name}.txt"
-        commands.append(suggest(OWN, "backstay init {} --recovery-kit {}{}", name, kit, identity))
+        same_kit = options("--root-key", [kit for kit in kits.values() if kit.is_file()][:1])
+        kit = keys / kit_file_name(name)
+        commands.append(suggest(OWN, "backstay init {} --recovery-kit {}{}{}", name, kit, identity, same_kit))
     if not as_service:
         return commands
     commands.append(suggest(OWN, "backstay deploy systemd {} --start", cluster.name))
     return [fragment("{}{}", sudo, command) for command in commands]
+
+
+def _admissions(kits: Mapping[str, Path], *, are_all: bool) -> list[Command]:
+    """`admit` for the repositories with these kits: once, if they `are_all` that backstay.toml has."""
+    if are_all and len(kits) > 1:
+        return [suggest(OWN, "backstay admit{}", options("--root-key", list(dict.fromkeys(kits.values()))))]
+    return [suggest(OWN, "backstay admit {} --root-key {}", name, kit) for name, kit in kits.items()]
 
 
 def mount_first(cluster: Cluster) -> str:
@@ -105,18 +113,11 @@ def _count_keys(access: Access) -> int:
     return len(StateDirectory(access.state_directory).signing_keys())
 
 
-def root_keys_in(identities: Iterable[str]) -> list[SigningKey]:
-    """The root keys in the texts of these identities. Only a recovery kit has one."""
-    keys: list[SigningKey] = []
-    for text in identities:
-        with suppress(errors.SigningKeyInvalid):
-            keys += read_signing_keys(text, "--identity")
-    return keys
-
-
-def _kit(repository: str, repositories: Sequence[str], identities: Sequence[Path]) -> Path:
-    usual = Path(f"recovery-{repository}.txt")  # as `config init` names it
-    candidates = [path.parent / usual for path in identities]
-    if len(repositories) == 1:
-        candidates += (path for path in identities if root_keys_in([path.read_text(errors="replace")]))
+def _kit(repository: str, identities: Sequence[Path]) -> Path:
+    """The file with the kit of `repository`, as far as the given identities show it."""
+    usual = Path(kit_file_name(repository))
+    kits = [kit.path for kit in readable_kits(identities)]
+    replacements = [kit.path for kit in readable_kits(identities) if kit.keys.is_replacement]
+    beside = [path.parent / name for path in identities for name in (KIT_FILE, usual)]
+    candidates = (*replacements, *beside, *kits)
     return next((path.absolute() for path in candidates if path.is_file()), usual)

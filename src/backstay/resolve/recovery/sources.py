@@ -50,9 +50,7 @@ from backstay.repository.repository import Repository
 from backstay.resolve.buckets import download_snapshot, explain_address, is_address
 from backstay.resolve.clusters import reach_and_report
 from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
-from backstay.resolve.identities import given_identities
 from backstay.resolve.point_in_time import backup_after, dated_revision, opened_objects
-from backstay.resolve.recovery.backup_setup import root_keys_in
 from backstay.resolve.recovery.configured_backups import (
     clusters_at,
     config_of_host,
@@ -479,13 +477,17 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
     A new host has never seen the repository, and anybody can encrypt backups to its public keys. Only the root key in the kit shows
     that the files which root is about to install come from the right repository.
     """
-    given = given_identities(access.identity_files, access.environment)
-    roots = {key.public for key in root_keys_in(text for _, text in given)}
-    if roots and roots.isdisjoint(repository.description.root):
+    roots = {kit.root.public for kit in access.kits()}
+    if roots and roots.isdisjoint((*repository.roots, *repository.former_roots)):
         raise errors.REPOSITORY_ROLLED_BACK.error(
             "the recovery kit belongs to another repository",
             where=repository.store.location,
             why="the root key of this repository differs from the root key in the kit",
             next_step="compare the address of this repository with the address in the kit; if they are the same, somebody has "
             "replaced the repository",
+        )
+    if roots and not any(map(repository.is_signed_by, roots)):
+        repository.warn(
+            f"the recovery kit cannot prove that {repository.store.location} is yours, because that repository was added without "
+            "it. The repository's own kit can"
         )

@@ -21,7 +21,7 @@ KEYS_ON_HOST = declare(
 def keys_on_host(cluster: Cluster, configuration_file: Path) -> Iterator[Finding]:
     """One note about all such files. They are not read."""
     directory = configuration_file.resolve().parent  # /etc/backstay may have only a link
-    names = {"operator.key", "recovery-kit.txt"}
+    names = {"operator.key", "recovery-kit.txt", "new-keys/operator.key", "new-keys/recovery-kit.txt"}
     names.update(f"recovery-{entry.name}.txt" for entry in cluster.repositories)
     names.update(entry.identity.name for entry in cluster.repositories if entry.identity is not None)
     if found := sorted(name for name in names if os.path.isfile(directory / name)):

@@ -4,29 +4,32 @@ from __future__ import annotations
 
 import os
 import socket
-from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from backstay import errors
-from backstay.backups.create.init import Founded, InitOptions
-from backstay.cli.commands.config.init import named_locations, next_commands, tell_shared_disk
-from backstay.cli.commands.init import single_writer_option
+from backstay.backups.create.init import Founded, InitOptions, is_of_kit
+from backstay.cli.commands.config.init import named_locations, tell_shared_disk
+from backstay.cli.commands.init import set_up_kit_option, single_writer_option
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import chosen_file, config_option
+from backstay.cli.output.next_steps import next_commands
 from backstay.cli.output.tables import pairs
 from backstay.config.parser import load, read
 from backstay.config.template import with_repository
 from backstay.durable import LocalDisk, rewrite, write_durable
 from backstay.errors.suggest import advice
 from backstay.resolve.clusters import host_root
-from backstay.resolve.configured_keys import existing_recipients
+from backstay.resolve.configured_keys import setup_keys
+from backstay.resolve.kits import kit_file_name
 from backstay.resolve.new_repository import make_repository
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
-from backstay.resolve.timer_credentials import TimerCredentials
+from backstay.resolve.storage_credentials import SOURCE, access_to_side
+from backstay.resolve.timer_credentials import TimerCredentials, access_to_new_location
 from backstay.text.encoding import decode_text
+from backstay.text.plural import enumerated
 
 _BY_HAND = "add the repository to the file yourself, and create it with `backstay init NAME --recovery-kit FILE`"
 
@@ -53,13 +56,17 @@ _BY_HAND = "add the repository to the file yourself, and create it with `backsta
     metavar="DIR",
     help="The directory for the new recovery kit. Default: the directory of backstay.toml.",
 )
+@set_up_kit_option
 @single_writer_option
-def command(call: Call, *, config: str, target: str, cluster: str, keys: Path | None, single_writer: bool) -> None:
+def command(
+    call: Call, *, config: str, target: str, cluster: str, keys: Path | None, root_key: Path | None, single_writer: bool
+) -> None:
     """Create one more repository, and add it to backstay.toml. It gets the backups from now on.
 
-    The keys of the cluster's first repository, such as operator.key, open the new one too. They need not be on this host.
-    Only the recovery kit is new. Run the command on a host that makes the backups.
-    The credentials of the storage are saved for the timer, in /etc/backstay/backstay-CLUSTER.env.
+    The keys of the cluster's first repository, such as operator.key and the recovery kit, serve the new one too. They need not be
+    on this host, unless the kit was replaced. The command writes the kit again, with the new location; if that kit is not at hand,
+    it writes a further one. Run the command on a host that makes the backups.
+    The credentials of the storage are saved for the timer, in /etc/backstay/backstay-CLUSTER.env. They may differ from the others.
     """
     given_file = chosen_file(config)
     file = given_file.resolve()
@@ -67,15 +74,19 @@ def command(call: Call, *, config: str, target: str, cluster: str, keys: Path | 
     chosen = named_cluster(configuration, cluster, file)
     ((name, location),) = named_locations([target], configuration.repositories).items()
     access = Access.from_arguments((), call.environment).of(configuration)
-    existing = existing_recipients(chosen.repositories, access, call.reporting)
+    directory = (keys or file.parent).absolute()
+    of_others = access
+    for other in chosen.places.values():
+        of_others = access_to_side(of_others, SOURCE, other, location)
+    existing = setup_keys(chosen.repositories, of_others, call.reporting, root_key, directory)
     if existing is None:
         raise errors.KEY_UNAVAILABLE.error(
             f"this user writes to no encrypted repository of `{chosen.name}` that answers, so there are no keys to take over",
             next_step=advice("run the command with sudo, on a host that makes the backups. Or {}", advice(_BY_HAND)),
         )
-    model, recipients = existing
+    model = existing.model
     text = _extended_text(file, chosen.name, name, location, model.identity)
-    kit = (keys or file.parent).absolute() / f"recovery-{name}.txt"
+    kit = directory / kit_file_name(name)
     if kit.exists():
         raise errors.TARGET_EXISTS.error(
             f"the key file `{kit}` exists, and this command does not overwrite keys",
@@ -85,22 +96,22 @@ def command(call: Call, *, config: str, target: str, cluster: str, keys: Path | 
     def save_kit(_: Founded, kit_text: str) -> None:
         write_durable(LocalDisk(), kit, kit_text.encode())
 
-    labels = [recipient.label for recipient in recipients]
+    labels = [recipient.label for recipient in existing.recipients if not is_of_kit(recipient)]
     rows = [
         ("Would add" if call.dry_run else "Added", f"{name} at {location}"),
-        ("Opened by", f"the keys of {model.name}: {', '.join(labels)}"),
+        ("Opened by", f"the keys of {model.name}: {enumerated([*labels, 'the recovery kit'])}"),
     ]
     ending = "Nothing was written."
     if not call.dry_run:
-        options = InitOptions(
-            writer_label=socket.gethostname() or "this host", inherited=recipients, single_writer=single_writer
-        )
-        access = replace(access, environment=access.unit_environment(chosen.name))
+        options = InitOptions(writer_label=socket.gethostname() or "this host", single_writer=single_writer)
         extended = read(text.encode()).require(str(file))
+        access = access_to_new_location(access, extended, extended.clusters[chosen.name], name)
         credentials = TimerCredentials(file, extended, extended.clusters[chosen.name], access)
         if (conflict := credentials.conflict()) is not None:
             raise conflict
-        make_repository(location, options, access, call.reporting, save_kit)
+        make_repository(
+            location, existing.applied_to(options), access, call.reporting, save_kit, served=existing.served
+        )
         credentials.save(call.reporting)  # first, because the timer uses the new repository at once
         rewrite(LocalDisk(), file, text.encode())
         tell_shared_disk({name: location}, host_root(call.environment), call.reporting)

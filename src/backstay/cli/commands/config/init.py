@@ -5,8 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
-from datetime import datetime
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import click
@@ -24,6 +23,7 @@ from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import connection_options
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.next_steps import next_commands
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import bullets, pairs
 from backstay.config import values
@@ -35,13 +35,13 @@ from backstay.config.tiers import COUNTS
 from backstay.daemon.alerts import send_test
 from backstay.durable import LocalDisk, translated, write_durable
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
+from backstay.errors.suggest import Command, advice, fragment
 from backstay.etcd.transport.diagnosis import unexpected_tls
-from backstay.host import systemd
 from backstay.policy.effect import burst_warning, describe_changes, describe_kept, describe_schedule
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.kits import kit_file_name
 from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
@@ -166,13 +166,55 @@ def command(
 
     Then `backstay deploy systemd --start` starts the backups. The host also runs a drill daily, and deletes expired backups.
 
-    The command also writes operator.key, and a recovery kit for each repository. These files decrypt the backups, so move them off
-    this host; the daily drill works without them. The command overwrites no file. Without --to, it asks questions on the terminal.
+    The command also writes operator.key, and the recovery kit under the name of each repository. These files decrypt the backups,
+    so move them off this host; the daily drill works without them. The command overwrites no file. Without --to, it asks questions.
     With --alert, it sends a test message. A repetition with the same options changes nothing.
     The credentials of the storages are saved for the timer, in /etc/backstay/backstay-CLUSTER.env.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """
+    _check_file(file, places)
+    recipients = _checked_recipients(recipient)
+    changes = _changes(schedule, timezone, archive, no_archive, counts, call.environment)
+    reached = _find_etcd(call, connection)
+    if not places:
+        places, cluster, tier, alert = _asked(cluster, tier or (_TIER if changes else ""), alert)
+    directory = (keys or file.parent).absolute()
+    repositories = named_locations(places)
+    kept = Keys(directory / "operator.key", {name: directory / kit_file_name(name) for name in repositories})
+    settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
+    settings = replace(settings, changes=changes, keeps_changes=not (archive or no_archive))
+    settings = _with_host_settings(settings, alert, metrics_dir, call.environment)
+    setup = _plan(call, file, settings, kept, connection.password)
+    if file.exists():
+        _confirm_repetition(call, setup, recipients)
+        return
+    _refuse_existing_keys(kept)
+    if burst := burst_warning(setup.tier):
+        call.reporting.warn(burst)
+    undeletable = () if call.dry_run else _create(call, setup, recipients, single_writer=single_writer)
+    is_manual = not call.dry_run and remember_start(reached.options, call.environment, os.path.realpath(file))
+    needs_no_root = is_manual and os.geteuid() != 0
+    _note_what_lacks(call, setup, has_password=bool(connection.password), needs_no_root=needs_no_root)
+    following = next_commands(file, settings.cluster, setup.credentials.unsaved, needs_no_root=needs_no_root)
+    call.show(_as_data(setup, is_written=not call.dry_run), lambda: _as_text(call, setup, following, undeletable))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Setup:
+    """What the command creates. `text` is the content of `file`, and `lacking` is what the backups will not have."""
+
+    file: Path
+    text: str
+    settings: ClusterSettings
+    tier: Tier
+    keys: Keys
+    lacking: Sequence[Finding]
+    access: Access
+    credentials: TimerCredentials
+
+
+def _check_file(file: Path, places: Sequence[str]) -> None:
     if not places and (file.is_dir() or ("/" in str(file) and not file.suffix)):
         raise errors.USAGE.error(
             f"`{file}` looks like the location of a repository, but the command expects the path of a configuration file here",
@@ -180,105 +222,116 @@ def command(
         )
     if file.exists() and not (places and file.is_file()):
         raise _exists_error(file)
-    if archive and no_archive:
-        raise errors.USAGE.error("--archive and --no-archive contradict each other", next_step="leave out one of them")
-    recipients = labelled_recipients(recipient)
+
+
+def _checked_recipients(texts: tuple[str, ...]) -> list[tuple[str, str]]:
+    recipients = labelled_recipients(texts)
     for label, public in recipients:
         new_recipient(label, public)  # refuse a mistake before anything is created
-    environment = call.environment
-    changes = _changes(schedule, timezone, archive, counts, environment)
-    reached = reach(connection, root=host_root(environment))
+    return recipients
+
+
+def _find_etcd(call: Call, connection: ConnectionSettings) -> Reached:
+    reached = reach(connection, root=host_root(call.environment))
     reached.report(call.reporting)
     is_guessed = reached.installation is None and connection.endpoints is None
     if is_guessed and (problem := unexpected_tls(reached.options.endpoints[0])) is not None:
         raise problem
-    if not places:
-        places, cluster, tier, alert = _asked(cluster, tier or (_TIER if changes else ""), alert)
-    receivers = tuple(dict.fromkeys(filter(None, map(str.strip, alert))))
-    repositories = named_locations(places)
-    directory = (keys or file.parent).absolute()
-    kept = Keys(directory / "operator.key", {name: directory / f"recovery-{name}.txt" for name in repositories})
-    settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
-    settings, lacking = _with_companions(settings, host_root(environment))
-    access = Access.from_arguments((), environment)
-    settings = replace(settings, metrics_dir=os.path.abspath(metrics_dir) if metrics_dir else "")
-    settings = replace(settings, receivers=receivers, state_directory=access.personal_state, changes=changes)
-    is_of_earlier_release = file.exists() and file.read_bytes() == text_of(settings).encode()
-    text = text_of(replace(settings, keeps_changes=not (archive or no_archive or is_of_earlier_release)))
+    return reached
+
+
+def _with_host_settings(
+    settings: ClusterSettings, alert: Sequence[str], metrics_dir: Path | None, environment: Mapping[str, str]
+) -> ClusterSettings:
+    return replace(
+        settings,
+        receivers=tuple(dict.fromkeys(filter(None, map(str.strip, alert)))),
+        metrics_dir=os.path.abspath(metrics_dir) if metrics_dir else "",
+        state_directory=Access.from_arguments((), environment).personal_state,
+    )
+
+
+def _plan(call: Call, file: Path, settings: ClusterSettings, keys: Keys, password: str | None) -> _Setup:
+    """Raises `CONFIGURATION_INVALID` if the settings give no valid file."""
+    settings, lacking = _with_companions(settings, host_root(call.environment))
+    of_earlier_release = text_of(replace(settings, keeps_changes=False))
+    text = text_of(settings)
+    if file.exists() and file.read_bytes() == of_earlier_release.encode():
+        text = of_earlier_release
     configuration = read(text.encode()).require(str(file))
-    chosen = configuration.clusters[settings.cluster].tier
-    password = {"BACKSTAY_PASSWORD": connection.password} if connection.password else {}
-    with_password = replace(access, environment={**environment, **password})
-    credentials = TimerCredentials(file, configuration, configuration.clusters[settings.cluster], with_password)
-    if file.exists():
-        publics = (public for _, public in recipients)
-        if file.read_bytes() != text.encode() or not has_repositories(repositories.values(), publics, access):
-            raise _exists_error(file)
-        call.show(
-            {**as_data(file, text, repositories, kept, dry_run=True), "findings": findings_plain(lacking)},
-            lambda: f"{file} and its repositories already exist with these settings; nothing was changed",
-        )
-        return
-    for path in (kept.operator, *kept.recovery.values()):
+    cluster = configuration.clusters[settings.cluster]
+    access = Access.from_arguments((), call.environment).of(configuration)
+    variables = {**call.environment, "BACKSTAY_PASSWORD": password} if password else call.environment
+    return _Setup(
+        file=file,
+        text=text,
+        settings=settings,
+        tier=cluster.tier,
+        keys=keys,
+        lacking=lacking,
+        access=access,
+        credentials=TimerCredentials(file, configuration, cluster, replace(access, environment=variables)),
+    )
+
+
+def _confirm_repetition(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]]) -> None:
+    """Say that everything exists already. Raises `TARGET_EXISTS` if it does not, or has other settings."""
+    publics = (public for _, public in recipients)
+    locations = setup.settings.repositories.values()
+    if setup.file.read_bytes() != setup.text.encode() or not has_repositories(locations, publics, setup.access):
+        raise _exists_error(setup.file)
+    call.show(
+        _as_data(setup, is_written=False),
+        lambda: f"{setup.file} and its repositories already exist with these settings; nothing was changed",
+    )
+
+
+def _refuse_existing_keys(keys: Keys) -> None:
+    for path in (keys.operator, *keys.recovery.values()):
         if path.exists():
             raise errors.TARGET_EXISTS.error(
                 f"the key file `{path}` exists, and this command does not overwrite keys",
                 where=str(path),
                 next_step="specify another directory with --keys",
             )
-    if burst := burst_warning(chosen):
-        call.reporting.warn(burst)
-    undeletable: Sequence[str] = ()
-    if not call.dry_run:
-        if (
-            file == machine.system_configuration()
-        ):  # any other missing directory may be a typing error, or a disk that is not mounted
-            with translated(file):
-                file.parent.mkdir(exist_ok=True)
-        if (conflict := credentials.conflict()) is not None:
-            call.reporting.warn(f"{conflict}; {conflict.next_step}")
-        undeletable = make_repositories(
-            repositories, kept, access, call.reporting, recipients=recipients, single_writer=single_writer
-        )
-        tell_shared_disk(repositories, host_root(environment), call.reporting)
-        write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
-        credentials.save(call.reporting)
-        for receiver in receivers:
-            send_test(read_receiver(receiver), cluster or _CLUSTER, access, call.reporting)
-    is_manual = not call.dry_run and remember_start(reached.options, environment, os.path.realpath(file))
-    needs_no_root = is_manual and os.geteuid() != 0
-    if settings.user and needs_no_root:
+
+
+def _create(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]], *, single_writer: bool) -> list[str]:
+    """Create the keys, the repositories and the file. Returns the repositories whose storage refuses to delete."""
+    repositories = setup.settings.repositories
+    # Any other missing directory may be a typing error, or a disk that is not mounted.
+    if setup.file == machine.system_configuration():
+        with translated(setup.file):
+            setup.file.parent.mkdir(exist_ok=True)
+    if (conflict := setup.credentials.conflict()) is not None:
+        call.reporting.warn(f"{conflict}; {conflict.next_step}")
+    undeletable = make_repositories(
+        repositories, setup.keys, setup.access, call.reporting, recipients=recipients, single_writer=single_writer
+    )
+    tell_shared_disk(repositories, host_root(call.environment), call.reporting)
+    write_durable(LocalDisk(), setup.file, setup.text.encode(), mode=0o644)  # other users may read it: it has no secret
+    setup.credentials.save(call.reporting)
+    for receiver in setup.settings.receivers:
+        send_test(read_receiver(receiver), setup.settings.cluster, setup.access, call.reporting)
+    return undeletable
+
+
+def _note_what_lacks(call: Call, setup: _Setup, *, has_password: bool, needs_no_root: bool) -> None:
+    missing = f"{setup.file} does not contain the password of {setup.settings.user}"
+    if setup.settings.user and needs_no_root:
+        call.reporting.note(f"{missing}. Keep it in the variable BACKSTAY_PASSWORD")
+    elif setup.settings.user and (setup.credentials.unsaved or not has_password):
         call.reporting.note(
-            f"{file} does not contain the password of {settings.user}. Keep it in the variable BACKSTAY_PASSWORD"
+            f"{missing}. Put it in the variable BACKSTAY_PASSWORD for the next command (`sudo` keeps it with "
+            "--preserve-env=BACKSTAY_PASSWORD); `deploy systemd` saves it for all later backups"
         )
-    elif settings.user and (credentials.unsaved or not password):
-        call.reporting.note(
-            f"{file} does not contain the password of {settings.user}. Put it in the variable BACKSTAY_PASSWORD for the next "
-            "command (`sudo` keeps it with --preserve-env=BACKSTAY_PASSWORD); `deploy systemd` saves it for all later backups"
-        )
-    for finding in lacking:
+    for finding in setup.lacking:
         if finding.severity is Severity.NOTE:
             call.reporting.note(f"{finding.sentence}; {finding.remedy}")
         else:
             call.reporting.warn(f"backups will be incomplete: {finding.sentence}; {finding.remedy}", code=finding.code)
     if note := native.slowness_note():
         call.reporting.note(note)
-    call.show(
-        {**as_data(file, text, repositories, kept, dry_run=call.dry_run), "findings": findings_plain(lacking)},
-        lambda: as_text(
-            file,
-            text,
-            settings.endpoints,
-            chosen,
-            repositories,
-            kept,
-            next_commands(file, cluster or _CLUSTER, credentials.unsaved, needs_no_root=needs_no_root),
-            dry_run=call.dry_run,
-            now=call.now(),
-            undeletable=undeletable,
-            has_alert=bool(receivers or environment.get(VARIABLE)),
-        ),
-    )
 
 
 def _exists_error(file: Path) -> errors.BackstayError:
@@ -293,9 +346,16 @@ def _exists_error(file: Path) -> errors.BackstayError:
 
 
 def _changes(
-    schedule: str, timezone: str, archive: str, counts: Mapping[str, int], environment: Mapping[str, str]
+    schedule: str,
+    timezone: str,
+    archive: str,
+    no_archive: bool,
+    counts: Mapping[str, int],
+    environment: Mapping[str, str],
 ) -> dict[str, str | int]:
     """The keys of an own tier; none if the options change nothing. Raises `USAGE`."""
+    if archive and no_archive:
+        raise errors.USAGE.error("--archive and --no-archive contradict each other", next_step="leave out one of them")
     changes: dict[str, str | int] = {key: text for key, text in (("schedule", schedule), ("archive", archive)) if text}
     if schedule or timezone or counts:
         changes["timezone"] = timezone or local_zone_name(environment, host_root(environment))
@@ -383,7 +443,7 @@ def _absolute(path: str) -> str:
     return os.path.abspath(path) if path else ""
 
 
-def tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Reporting) -> None:
+def tell_shared_disk(repositories: Mapping[str, str], root: Path, reporting: Reporting) -> None:
     """Name the directories that are on the disk of the system. Often another disk should be mounted there."""
     directories = [
         Path(parsed.path) for parsed in map(parse_location, repositories.values()) if parsed.scheme == "file"
@@ -400,73 +460,42 @@ def tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Report
         )
 
 
-def as_data(file: Path, text: str, repositories: dict[str, str], keys: Keys, *, dry_run: bool) -> dict[str, Plain]:
+def _as_data(setup: _Setup, *, is_written: bool) -> dict[str, Plain]:
     """The result for JSON and YAML, without secrets."""
     return {
-        "file": str(file),
-        "text": text,
-        "repositories": [{"name": name, "location": location} for name, location in repositories.items()],
-        "keys": [str(keys.operator), *map(str, keys.recovery.values())],
-        "written": not dry_run,
+        "file": str(setup.file),
+        "text": setup.text,
+        "repositories": [{"name": name, "location": at} for name, at in setup.settings.repositories.items()],
+        "keys": [str(setup.keys.operator), *map(str, setup.keys.recovery.values())],
+        "written": is_written,
+        "findings": findings_plain(setup.lacking),
     }
 
 
-def as_text(
-    file: Path,
-    text: str,
-    endpoints: Sequence[str],
-    tier: Tier,
-    repositories: dict[str, str],
-    keys: Keys,
-    following: Sequence[Command],
-    *,
-    dry_run: bool,
-    now: datetime,
-    undeletable: Sequence[str],
-    has_alert: bool,
-) -> str:
+def _as_text(call: Call, setup: _Setup, following: Sequence[Command], undeletable: Sequence[str]) -> str:
     """The result for people: the files, the keys to move away, and the next commands."""
+    tier, repositories = setup.tier, setup.settings.repositories
     changes = "" if tier.changes is None else f"; {describe_changes(tier.changes)}"
-    effect = [("Backups", describe_schedule(tier, now)), ("Kept", describe_kept(tier) + changes)]
-    if not has_alert:
+    effect = [("Backups", describe_schedule(tier, call.now())), ("Kept", describe_kept(tier) + changes)]
+    if not (setup.settings.receivers or call.environment.get(VARIABLE)):
         effect.append(("Alerts", NO_ALERT))
-    if dry_run:
+    if call.dry_run:
         preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()] + effect)
-        return f"{text}\n{preview}\nNothing was written."
+        return f"{setup.text}\n{preview}\nNothing was written."
     rows = [
-        ("Wrote", str(file)),
-        ("etcd", ", ".join(endpoints)),
+        ("Wrote", str(setup.file)),
+        ("etcd", ", ".join(setup.settings.endpoints)),
         *((f"Made {name}", location) for name, location in repositories.items()),
     ]
     deletes = (
         f"may not delete in {' and '.join(undeletable)}, so allow that" if undeletable else "deletes expired backups"
     )
     rows += [*effect, ("This host", f"tests a restore daily; {deletes}")]
+    kit, *same = setup.keys.recovery.values()
     away = [
-        f"{keys.operator} opens every backup: move it to where you restore, and keep a copy",
-        *(f"{path} is for emergencies: print it and lock it away" for path in keys.recovery.values()),
+        f"{setup.keys.operator} opens every backup: move it to where you restore, and keep a copy",
+        f"{kit} is for emergencies: print it and lock it away",
+        *(f"{path} is the same recovery kit: move it away too, or delete it" for path in same),
     ]
     commands = "\n".join(f"  {next_command}" for next_command in following)
     return f"{pairs(rows)}\n\nThese keys must leave this host:\n{bullets(away)}\n\nNext:\n{commands}"
-
-
-def next_commands(
-    file: Path, cluster: str, variables: Sequence[str], *, needs_no_root: bool = False
-) -> tuple[Command, ...]:
-    """The command that makes all backups from now on: by systemd, or by itself without systemd or root.
-
-    It needs the `variables` of this shell.
-    """
-    config = options("--config", [] if file in (Path(NAME), machine.system_configuration()) else [file])
-    if needs_no_root:
-        return (suggest(OWN, "backstay run{}", config, note="keep it running; --now makes just one backup"),)
-    if systemd.running_systemd() is None:
-        note = "no systemd here: keep it running"
-        if os.geteuid() == 0:  # then the state directory belongs to root
-            return (suggest(OWN, "sudo backstay run --cluster {}{}", cluster, config, note=note),)
-        return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
-    note = "back up now, and then on schedule"
-    if variables:
-        names = ",".join(variables)
-        return (suggest(OWN, "sudo --preserve-env={} backstay deploy systemd --start{}", names, config, note=note),)
-    return (suggest(OWN, "sudo backstay deploy systemd --start{}", config, note=note),)

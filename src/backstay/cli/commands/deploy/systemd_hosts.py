@@ -21,7 +21,7 @@ from backstay.host.discovery import systemd_syntax
 from backstay.https.loopback import is_loopback
 from backstay.remote.deployment import HostPlan, Setup, Started, deploy_host, plan_hosts
 from backstay.resolve.host_root import host_root
-from backstay.resolve.repositories import read_root_key
+from backstay.resolve.kits import kit_files_in, read_kit_file
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.saved_credentials import merge_variables, with_saved_variables
 from backstay.resolve.unit_variables import VariablesFile
@@ -43,8 +43,9 @@ def start_hosts(
     if not start and not call.dry_run:
         raise errors.USAGE.error("--hosts needs --start", next_step="add --start, or --dry-run to see the plan")
     chosen = named_cluster(load(file), cluster, file)
-    beside = (file.resolve().with_name(f"recovery-{name}.txt") for name in chosen.places)
-    kits = [*map(read_root_key, kit_files), *map(_read_kit, filter(Path.exists, beside))]
+    beside = kit_files_in(file.resolve().parent, chosen.places)
+    kits = [read_kit_file(kit).keys.root for kit in kit_files]
+    kits += map(_read_kit, filter(os.path.exists, beside))
     setup = Setup(configuration=decode_text(file.read_bytes()), cluster=chosen.name, metrics_dir=metrics_dir)
     variables = _with_saved_credentials(chosen, call.environment)
     started: dict[str, Started] = {}
@@ -80,7 +81,7 @@ def start_hosts(
 def _read_kit(file: Path) -> SigningKey:
     """The root key in a kit of `config init`."""
     text = _read_with_sudo(file)
-    return read_root_key(file) if text is None else read_signing_key(text, str(file))
+    return read_kit_file(file).keys.root if text is None else read_signing_key(text, str(file))
 
 
 def _with_saved_credentials(cluster: Cluster, environment: Mapping[str, str]) -> Mapping[str, str]:

@@ -1,4 +1,4 @@
-"""Switches copies of a `RepositoryCli`'s directory to format 2: python switch_then_die.py DIRECTORY
+"""Runs a command in copies of a `RepositoryCli`'s directory: python command_then_die.py DIRECTORY WORD...
 
 The process for the copy `killed-N` kills itself before its N-th call that changes a file. The last one is not killed.
 """
@@ -28,13 +28,13 @@ def counted(call: Callable[..., Any], last: int) -> Callable[..., Any]:
     return step
 
 
-def switch(host: Path, option: str) -> int:
-    words = ["repair", f"{host}/place", "--upgrade-format", "--root-key", f"{host}/kit.txt", option]
+def run_in(host: Path, words: list[str]) -> int:
+    os.chdir(host)
     return run(words, {**os.environ, "BACKSTAY_STATE_DIR": f"{host}/state"})
 
 
-def main(original: Path) -> int:
-    switch(original, "--dry-run")  # loads the modules once for all children
+def main(original: Path, words: list[str]) -> int:
+    run_in(original, [*words, "--dry-run"])  # loads the modules once for all children
     status = -signal.SIGKILL
     last = 0
     while status == -signal.SIGKILL:
@@ -43,11 +43,11 @@ def main(original: Path) -> int:
         if os.fork() == 0:
             for name in ("write", "writev", "fsync", "link", "rename", "replace", "unlink"):
                 setattr(os, name, counted(getattr(os, name), last))
-            os._exit(switch(host, "--yes"))
+            os._exit(run_in(host, [*words, "--yes"]))
         status = os.waitstatus_to_exitcode(os.wait()[1])
     shutil.rmtree(host)
     return status
 
 
 if __name__ == "__main__":
-    sys.exit(main(Path(sys.argv[1])))
+    sys.exit(main(Path(sys.argv[1]), sys.argv[2:]))

@@ -1,0 +1,36 @@
+"""The text of a recovery kit, which a person keeps on paper. It must be enough for a successor who knows nothing else."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime
+
+from backstay.blobs.location import USUAL_CREDENTIALS, parse_location
+from backstay.crypto.recovery_kit import RecoveryKit
+from backstay.errors.known_values import Shell
+from backstay.errors.suggest import OWN, suggest
+
+
+def kit_text(kit: RecoveryKit, owner: str, locations: Iterable[str], made: datetime) -> str:
+    """The kit of `owner`, such as "the backstay repository ID". It serves the repositories at these `locations`."""
+    lines = [
+        f"# Recovery kit of {owner}, made {made:%Y-%m-%d %H:%M} UTC",
+        "# Keep it on paper, away from the cluster. Anyone with it can read every backup.",
+        *(recovery_line(location, has_identity=bool(kit.identities)) for location in locations),
+    ]
+    if kit.identities:
+        lines.append("# Recovery identity: opens all backups (--identity THIS-FILE, or age -d -i THIS-FILE)")
+        lines += [identity.secret for identity in kit.identities]
+    lines += ["# Root key: admits and revokes writers and recipients", kit.root.as_text()]
+    return "\n".join(lines) + "\n"
+
+
+def recovery_line(location: str, *, has_identity: bool = True) -> str:
+    """The comment with the command that recovers from `location`, on any machine."""
+    if not has_identity:
+        return f"# The backups are at {location}"
+    recover = suggest(OWN, "sudo backstay recover --from {} --identity THIS-FILE", location)
+    if variables := USUAL_CREDENTIALS.get(parse_location(location).scheme):
+        template = "sudo --preserve-env={} backstay recover --from {} --identity THIS-FILE"
+        recover = suggest(OWN, template, ",".join(variables), location)
+    return f"# To recover: {recover.for_shell(Shell())}"

@@ -1,0 +1,174 @@
+"""`backstay recipient replace`: make a new recovery kit and new keys, and take all access from the old ones."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli.options.backup_arguments import copies_argument
+from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
+from backstay.cli.output.copies import warn_of_failures
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.tables import bullets, pairs
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, suggest
+from backstay.repository.trust.key_replacement import Replaced
+from backstay.resolve.key_replacement import NewKey, ReplacementPlan, plan_replacement, replace_in_all, settings_with
+from backstay.resolve.kits import NEW_KEYS, Kits
+from backstay.text.plural import counted, enumerated
+
+_STAYS_WITH_PERSON = (
+    "the backups that they have copied, and the Secrets in them",
+    "the credentials of storages and hosts that they know: change those",
+)
+
+
+@repository_command(
+    examples="""
+    sudo backstay recipient replace --root-key recovery-near.txt
+    sudo backstay recipient replace operator --root-key recovery-kit.txt --keys /mnt/usb/keys
+    backstay recipient replace /mnt/backups passphrase --passphrase --root-key recovery-kit.txt
+    """,
+    changes=True,
+    asks=True,
+)
+@kits_option
+@click.option(
+    "--keys",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help=f"The directory for the new keys. Default: {NEW_KEYS}, beside backstay.toml.",
+)
+@copies_argument(most_following=None)
+@click.argument("names", nargs=-1, metavar="[KEY]...")
+def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Path, ...], keys: Path | None) -> int:
+    """Replace the recovery kit and operator.key in every copy, or only in REPO, for example when a colleague leaves. The new keys
+    open all backups. The old ones open none, and the old kit can no longer add readers or hosts.
+
+    To replace only some keys, name them as `recipient list` does; `recovery` is the kit. For the key `passphrase`, --passphrase
+    asks for the new one. The old keys stay valid until the new ones have opened the backups. No backup is rewritten.
+
+    After the kit is replaced, backstay 0.9.0 and earlier refuse the repository, so upgrade all hosts first. The exit status is 3
+    if an old key still opens something. After an interruption, or when a copy is back, run the same command again.
+    """
+    kits = Kits(root_key)
+    copies = call.all_copies()
+    directory = (keys or _beside_configuration(call)).absolute()
+    plan = plan_replacement(copies, kits, names, directory, passphrase=call.access.passphrase, now=call.now())
+    if call.dry_run:
+        call.show(_as_data(plan, {}), lambda: f"{_plan_text(plan)}\n\nNothing was changed.")
+        return warn_of_failures(copies, call.reporting, "would keep the old keys")
+    if not plan.is_stored:
+        away = "".join(f"\n{name} does not answer, and keeps the old keys for now." for name in copies.failures)
+        call.confirm(f"{_plan_text(plan)}\n{away}\nReplace these keys?")
+    with call.progress() as progress:
+        results = replace_in_all(copies, plan, kits, progress)
+    remains = list(_remains(plan, results, call))
+    is_complete = not remains and not copies.failures
+    call.show(_as_data(plan, results), lambda: _result_text(plan, results, is_complete=is_complete))
+    for text in remains:
+        call.reporting.warn(text)
+    warn_of_failures(copies, call.reporting, "may still have the old keys")
+    if copies.failures:
+        call.reporting.warn(f"keep the old keys and {directory}, and run this command again when that is mended")
+    return ExitStatus.OK if is_complete else ExitStatus.WARNINGS
+
+
+def _beside_configuration(call: RepositoryCall) -> Path:
+    with suppress(errors.ConfigurationNotFound):
+        return call.access.configuration_file().resolve().with_name(NEW_KEYS)
+    return Path(NEW_KEYS)
+
+
+def _name(key: NewKey) -> str:
+    if key.kit is not None:
+        return "the recovery kit"
+    return f"the {key.recipient.label}" if key.file is None else key.file.name
+
+
+def _plan_text(plan: ReplacementPlan) -> str:
+    rows = [("Replaces", f"{enumerated(map(_name, plan.keys))}, in {enumerated(plan.repositories)}")]
+    if files := [str(key.file) for key in plan.keys if key.file is not None]:
+        rows.append(("New keys", ", ".join(files)))
+    if plan.new_kit is not None:
+        hosts = enumerated([*plan.hosts, "every machine that restores"])
+        rows.append(
+            ("Upgrade", f"backstay 0.9.0 and earlier then make no backup, and restore none. Upgrade {hosts} first")
+        )
+    return pairs(rows)
+
+
+def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_complete: bool) -> str:
+    subject = f"{enumerated(map(_name, plan.keys))}, in {enumerated(results)}"
+    if is_complete and not any(result.is_changed for result in results.values()):
+        return paragraph(
+            f"Nothing was changed: these keys have already replaced {subject}. To replace them in turn, name an empty "
+            "directory with --keys, or give another passphrase.",
+            indent="",
+        )
+    rows = [("Replaced", subject)]
+    stays = list(_STAYS_WITH_PERSON)
+    if versioned := enumerated(name for name, result in results.items() if result.keeps_versions):
+        stays.append(
+            f"the earlier backups in {versioned}, while they can read the bucket's deleted versions below keys/"
+        )
+    if is_complete:
+        rows.append(("Backups", "all open with the new keys" + ("" if versioned else ", and none with the old ones")))
+    rows += [("Other readers", ", ".join(plan.other_readers) or "none"), ("Trusted hosts", ", ".join(plan.hosts))]
+    parts = [pairs(rows), f"Whoever had the old keys still has:\n{bullets(stays)}"]
+    if away := [_advice(key) for key in plan.keys if key.file is not None]:
+        parts.append(f"These keys must leave this host:\n{bullets(away)}")
+    if plan.new_kit is not None and len(plan.hosts) > 1:
+        # Until a host has read the repositories, somebody with the old kit could put the old documents back unnoticed.
+        note = "each host then knows the new kit"
+        parts.append(f"Next:\n  {suggest(OWN, 'backstay status --hosts {}', ','.join(plan.hosts), note=note)}")
+    return "\n\n".join(parts)
+
+
+def _advice(key: NewKey) -> str:
+    if key.recipient.offline:
+        return f"{key.file} is for emergencies: print it and lock it away"
+    return f"{key.file}: put it wherever the old one is used, also on a maintainer"
+
+
+def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: RepositoryCall) -> Iterator[str]:
+    """What the old keys still open."""
+    for name, result in results.items():
+        if result.unopened:
+            yield (
+                f"in {name}, the new keys do not open {counted(len(result.unopened), 'daily key')}, so the old keys keep their "
+                "access to those. Keep the old keys, and run this command again with an --identity that opens all backups"
+            )
+        if result.locked:
+            yield (
+                f"in {name}, the old keys still open the earlier backups, because the storage refused to delete their files "
+                f"for {counted(len(result.locked), 'daily key')}. Run this command again when the locks have ended, or with "
+                "credentials that may delete"
+            )
+    for setting in settings_with(plan.old, call.access.find_configuration()):
+        yield (
+            f"backstay.toml names an old key in {setting}, so that key opens new files too: put the new public key from "
+            "`backstay recipient list` there. Keep the old key for the files that exist"
+        )
+
+
+def _as_data(plan: ReplacementPlan, results: Mapping[str, Replaced]) -> dict[str, Plain]:
+    keys: list[Plain] = [
+        {"label": key.recipient.label, "file": None if key.file is None else str(key.file)} for key in plan.keys
+    ]
+    repositories: list[Plain] = [
+        {"name": name, "unopened_epochs": len(result.unopened), "locked_epochs": len(result.locked)}
+        for name, result in results.items()
+    ]
+    return {
+        "keys": keys,
+        "repositories": repositories or [{"name": name} for name in plan.repositories],
+        "other_readers": [*plan.other_readers],
+        "hosts": [*plan.hosts],
+        "changed": any(result.is_changed for result in results.values()),
+    }

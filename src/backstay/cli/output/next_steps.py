@@ -1,0 +1,34 @@
+"""The command that starts the backups, after backstay.toml was written or changed."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+from backstay.config.search_path import NAME
+from backstay.errors.suggest import OWN, Command, options, suggest
+from backstay.host import systemd
+from backstay.runtime import machine
+
+
+def next_commands(
+    file: Path, cluster: str, variables: Sequence[str], *, needs_no_root: bool = False
+) -> tuple[Command, ...]:
+    """The command that makes all backups from now on: by systemd, or by itself without systemd or root.
+
+    It needs the `variables` of this shell.
+    """
+    config = options("--config", [] if file in (Path(NAME), machine.system_configuration()) else [file])
+    if needs_no_root:
+        return (suggest(OWN, "backstay run{}", config, note="keep it running; --now makes just one backup"),)
+    if systemd.running_systemd() is None:
+        note = "no systemd here: keep it running"
+        if os.geteuid() == 0:  # then the state directory belongs to root
+            return (suggest(OWN, "sudo backstay run --cluster {}{}", cluster, config, note=note),)
+        return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
+    note = "back up now, and then on schedule"
+    if variables:
+        names = ",".join(variables)
+        return (suggest(OWN, "sudo --preserve-env={} backstay deploy systemd --start{}", names, config, note=note),)
+    return (suggest(OWN, "sudo backstay deploy systemd --start{}", config, note=note),)

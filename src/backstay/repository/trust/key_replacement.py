@@ -1,0 +1,143 @@
+"""Replaces secret keys of one repository: the recovery kit, identities, or both.
+
+    1  give the new identities a slot of every epoch
+    2  prove that they open the backups
+    3  sign the notes of the old root key again with the new one
+    4  store one trust document, which names the new keys instead of the old ones
+    5  repeat 1 and 2 for an epoch that a host has begun meanwhile, and delete the old slots of the proven epochs
+
+Until step 4, the old keys do everything as before. From then on, the new ones do. Each step may run twice, so the same call
+finishes an interrupted one.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+
+from backstay import errors
+from backstay.blobs.interface import lifecycle_of
+from backstay.crypto.key_slots import AgeIdentity, recipient_id
+from backstay.crypto.object_encryption import EpochId, decode_header
+from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.commit import put_once
+from backstay.repository.notes import recipient_proofs
+from backstay.repository.notes.note import INVALID
+from backstay.repository.repository import Repository
+from backstay.repository.trust.documents import TrustedRecipient
+from backstay.repository.trust.rewrap import RewrapPlan, epochs, plan_rewrap, require_all_trust, rewrap, slot_names
+from backstay.repository.trust.update import put_trust, require_root
+from backstay.telemetry import Progress
+
+_SIGNED_BY_ROOT = (object_names.CONFIRMATIONS, object_names.WRITE_OFFS, object_names.RELEASES, recipient_proofs.PREFIX)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyReplacement:
+    """The new recipients with their identities, the public keys that they replace, and the new root key, if there is one."""
+
+    recipients: Mapping[TrustedRecipient, AgeIdentity]
+    old: frozenset[str]
+    root: SigningKey | None
+
+    def recipients_after(self, repository: Repository) -> tuple[TrustedRecipient, ...]:
+        """All recipients when the keys are replaced."""
+        staying = (recipient for recipient in repository.trust.recipients if recipient.public not in self.old)
+        return tuple(dict.fromkeys((*staying, *self.recipients)))
+
+    def is_stored(self, repository: Repository) -> bool:
+        """Whether step 4 is done."""
+        has_root = self.root is None or repository.roots == (self.root.public,)
+        return has_root and self.recipients_after(repository) == repository.trust.recipients
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Replaced:
+    """`unopened` are the epochs that a new key does not open. `locked` are the other epochs that keep a slot of an old key."""
+
+    is_changed: bool
+    unopened: frozenset[EpochId]
+    locked: frozenset[EpochId]
+    keeps_versions: bool
+    """Whether the storage keeps the deleted slots as older versions."""
+
+
+def replace_keys(
+    repository: Repository, root: SigningKey, replacement: KeyReplacement, *, now: datetime, progress: Progress
+) -> Replaced:
+    """Carry out `replacement`, with the present `root` key. `repository` needs an identity that opens its backups.
+
+    Raises `KEY_UNAVAILABLE` if the new keys do not open the backups, and the errors of `put_trust` and of the storage.
+    """
+    require_root(repository, root)
+    require_all_trust(read_catalogue(repository))
+    repository.add_identities(replacement.recipients.values())
+    is_new = not replacement.is_stored(repository)
+    if is_new:
+        _require_opened(repository, _add_slots(repository, replacement, progress))
+        new_root = None if replacement.root == root else replacement.root
+        if new_root is not None:
+            _sign_notes_again(repository, new_root)
+        put_trust(repository, root, now=now, recipients=replacement.recipients_after(repository), new_root=new_root)
+        repository.read_trust()
+    listed = _old_slots(repository, replacement)  # first, so that the proof covers the epoch of each
+    unopened = _add_slots(repository, replacement, progress)
+    replaced_slots = tuple(name for name in listed if object_names.slot_epoch(name) not in unopened)
+    deleted = rewrap(repository, RewrapPlan(0, (), replaced_slots))
+    locked = frozenset(filter(None, map(object_names.slot_epoch, deleted.kept)))
+    return Replaced(
+        is_changed=is_new or deleted.removed > 0,
+        unopened=unopened,
+        locked=locked,
+        keeps_versions=lifecycle_of(repository.store).is_versioned,
+    )
+
+
+def _add_slots(repository: Repository, replacement: KeyReplacement, progress: Progress) -> frozenset[EpochId]:
+    """Steps 1 and 2. Returns the epochs that one of the new identities does not open."""
+    rewrap(repository, plan_rewrap(repository, tuple(replacement.recipients), remove_stale=False), progress)
+    catalogue = read_catalogue(repository)
+    unopened: set[EpochId] = set()
+    for recipient, identity in replacement.recipients.items():
+        proofs = recipient_proofs.prove(repository, catalogue, recipient, [identity])
+        unopened.update(proof.epoch for proof in proofs if not proof.opened)
+    return frozenset(unopened)
+
+
+def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> None:
+    """The new keys must open the newest backup. An older one may be damaged, which must not keep the old keys valid."""
+    if not repository.is_sealed:
+        return
+    newest = {decode_header(point.sealed, point.where).epoch for point in read_catalogue(repository).points[-1:]}
+    opened = set(epochs(repository)) - unopened
+    lacks_identity = bool(unopened) and not repository.has_used_identity
+    if lacks_identity or not newest <= opened:
+        raise errors.KEY_UNAVAILABLE.error(
+            "the old keys stay valid, because the new ones do not open the backups",
+            where=repository.store.location,
+            why="the new keys get their access from a key that has it, and none of the given keys opens all backups",
+            next_step="add --identity FILE with a key that opens the backups",
+        )
+
+
+def _old_slots(repository: Repository, replacement: KeyReplacement) -> list[str]:
+    old = set(map(recipient_id, replacement.old))
+    return [name for name in slot_names(repository) if object_names.slot_recipient(name) in old]
+
+
+def _sign_notes_again(repository: Repository, new_root: SigningKey) -> None:
+    """Step 3. Notes of the old key cannot go on counting: whoever has that key could add one that lets backups expire."""
+    for prefix in _SIGNED_BY_ROOT:
+        for blob in repository.store.list(prefix):
+            try:
+                note = read_document(repository.fetch(blob.name), blob.name)
+            except INVALID:
+                continue
+            if note.key in repository.roots:
+                signed = sign_document(note.fields, new_root)
+                folder = blob.name.rpartition("/")[0]
+                put_once(repository.store, f"{folder}/{hashlib.sha256(signed).hexdigest()[:16]}", signed)

@@ -1,0 +1,55 @@
+"""A golden repository of any release, with a root key that the tests have, and a host that may write to it."""
+
+from __future__ import annotations
+
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.repository.repository import sha256_text
+from tests.support.commands.repository_cli import RepositoryCli
+from tools.tar_files import extract_all
+
+
+def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
+    """A new host that was admitted to a golden repository."""
+    golden = directory / "golden"
+    with tarfile.open(archive) as packed:
+        extract_all(packed, golden)
+    if (golden / "format-1").exists():
+        golden /= "format-1"
+    cli = RepositoryCli(directory, capsys)
+    cli.place = next(golden / name for name in ("place", "near", "sealed") if (golden / name).exists())
+    cli.key = next(
+        golden / name for name in ("operator.key", "safe/operator.key", "identity") if (golden / name).exists()
+    )
+    root = SigningKey(bytes(32))
+    replace_root_key(cli.place, root)
+    cli.kit.write_text(root.as_text())
+    cli.json("admit", cli.place, "--root-key", cli.kit, "--writer", "today")
+    return cli
+
+
+def replace_root_key(place: Path, root: SigningKey) -> None:
+    """Most golden data has no recovery kit. So sign the documents of the root key again; no other file depends on their bytes."""
+    previous = ""
+    for path in (*sorted(place.glob("trust/*")), place / "backstay.json", *place.glob("confirmations/*")):
+        fields = dict(read_document(path.read_bytes(), path.name).fields)
+        if "previous" in fields:
+            fields["previous"] = previous
+        if "root" in fields:
+            fields["root"] = [root.public]
+        path.unlink()
+        path.write_bytes(sign_document(fields, root))
+        previous = sha256_text(path.read_bytes())
+
+
+def restored_hashes(cli: RepositoryCli, place: Path) -> dict[str, str]:
+    hashes = {}
+    target = cli.directory / "restored.db"
+    for point in cli.json("list", place):
+        hashes[point["id"]] = cli.json("restore", place, "--at", point["id"], "--to", target, "-i", cli.key)["sha256"]
+        target.unlink()
+    return hashes
