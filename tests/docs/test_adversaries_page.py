@@ -11,7 +11,7 @@ PARTS = PAGE.partition("## What remains")[0].split("\n## ")[1:]
 
 
 def test_every_adversary_is_held_by_tests_that_are_there() -> None:
-    assert len(PARTS) == 6
+    assert len(PARTS) == 7
     for part in PARTS:
         table, _, held = part.partition("<!-- held by -->")
         assert "| reads | changes | deletes | how you notice |" in table

@@ -70,12 +70,13 @@ def test_add_extends_the_file_before_the_timer_needs_it(host: Host, server: S3Se
     assert host.variables.read_text().startswith("BACKSTAY_SMTP_USER=ops\n")
 
 
-def test_a_bucket_that_refuses_the_saved_key_is_not_added(host: Host, server: S3Server) -> None:
-    host.save("AWS_ACCESS_KEY_ID=other\nAWS_SECRET_ACCESS_KEY=other\nAWS_EC2_METADATA_DISABLED=true\n")
+def test_a_bucket_that_refuses_the_saved_key_gets_its_own(host: Host, server: S3Server) -> None:
+    saved = "AWS_ACCESS_KEY_ID=other\nAWS_SECRET_ACCESS_KEY=other\nAWS_EC2_METADATA_DISABLED=true\n"
+    host.save(saved)
     host.type("config init --to near")
-    assert "could not reach far" in host.type(f"config add --to {host.bucket}", status=7, **server.environment)
-    assert host.bucket not in Path("backstay.toml").read_text()
-    assert not Path("recovery-far.txt").exists()
+    assert "AWS_ACCESS_KEY_ID_FOR_FAR" in host.type(f"config add --to {host.bucket}", **server.environment)
+    assert "saved to 2 of 2" in host.type("deploy systemd --start")
+    assert host.variables.read_text().startswith(saved)
 
 
 def test_a_trial_gives_its_key_to_no_real_backups_that_run_without_systemd(host: Host, server: S3Server) -> None:

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import known, known_subjects
-from backstay.errors.suggest import advice
 from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
@@ -564,9 +563,7 @@ def _require_known_to_kit(access: Access, repository: Repository) -> None:
             where=repository.store.location,
             why="either it is another repository, or it has missed the replacement of the kit, or somebody has put its old "
             "list of trusted hosts back, and may have forged backups",
-            next_step=advice(
-                "use another copy. If this one was away when the kit was replaced, repeat that `backstay recipient replace`"
-            ),
+            next_step="use another copy. If this one was away when the kit was replaced, repeat that command",
         )
 
 
