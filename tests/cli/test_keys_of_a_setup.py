@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shlex
+import socket
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -95,9 +96,24 @@ def test_a_host_is_admitted_and_revoked_in_all_copies_from_the_same_backup_on(co
     for _ in range(3):
         copies.night("cp2")
     suspect = json.loads(copies.hosts.must("list", "near", "-o", "json"))[-2]["id"]
-    said = json.loads(copies.hosts.must("revoke", "cp2", "--from", suspect, "--root-key", copies.kit, "-o", "json"))
-    assert [(one["name"], len(one["disbelieved"])) for one in said["repositories"]] == [("near", 2), ("far", 2)]
+    revoke = ("revoke", "cp2", "--from", suspect, "--root-key", copies.kit, "-o", "json")
+    with copies.away("far"):
+        assert copies.hosts.type(*revoke).status == 3
+    said = json.loads(copies.hosts.must(*revoke))
+    assert [(one["name"], len(one["disbelieved"])) for one in said["repositories"]] == [("near", 0), ("far", 2)]
     assert copies.hosts.type("backup", host="cp2").status == 7
+
+
+def test_a_rebuilt_host_has_one_name_in_all_copies_so_that_revoking_its_predecessor_spares_it(
+    copies: TwoCopies,
+) -> None:
+    kit = ("--root-key", copies.kit)
+    copies.hosts.must("admit", *kit, host="second")
+    copies.hosts.must("config", "add", "--to", f"usb={copies.root}/usb", host="second")
+    copies.hosts.must("admit", *kit, host="third")
+    copies.hosts.must("revoke", socket.gethostname(), *kit)
+    for host in ("second", "third"):
+        assert "near, far and usb" in copies.hosts.must("backup", host=host)
 
 
 def test_copies_with_a_kit_each_as_0_9_0_made_them_need_only_one_of_the_files(copies: TwoCopies) -> None:

@@ -193,19 +193,46 @@ def test_the_old_kit_stays_valid_if_the_new_one_cannot_open_the_backups(copies: 
     assert all(copies.readable(copies.new_kit, "near"))
 
 
-def test_a_backup_during_which_the_keys_are_replaced_opens_with_the_new_ones(
-    copies: TwoCopies, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("name", ["_read", "back_up"])
+def test_a_backup_during_which_the_keys_are_replaced_opens_only_with_the_new_ones(
+    copies: TwoCopies, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
-    read = create._read
+    """The backup has its snapshot, or even its daily key. A merge stores its slots in the same way."""
+    original = getattr(create, name)
 
-    def read_and_replace(*arguments: Any) -> Any:
+    def replace_first(*arguments: Any) -> Any:
         assert copies.replace(host="laptop").status == 0
-        return read(*arguments)
+        return original(*arguments)
 
-    monkeypatch.setattr(create, "_read", read_and_replace)
+    monkeypatch.setattr(create, name, replace_first)
     copies.hosts.wait(days=1)
     copies.hosts.must("backup", "near")
     assert (copies.readable(copies.new_kit, "near"), copies.readable(copies.kit, "near")) == ([True] * 3, [False] * 3)
+
+
+def test_a_damaged_slot_of_the_new_kit_is_found_without_a_key_and_repaired(copies: TwoCopies) -> None:
+    assert copies.replace().status == 0
+    copies.night()
+    kit = next(recipient.id for recipient in copies.opened("near").trust.recipients if recipient.offline)
+    slot = min(copies.root.glob(f"near/keys/*/{kit}.age"))
+    damaged = slot.read_bytes()[:-1] + bytes([slot.read_bytes()[-1] ^ 1])
+    slot.unlink()
+    slot.write_bytes(damaged)
+    verify = ("verify", "near", "--all", "--level", "intact")
+    assert copies.hosts.type(*verify).status == 4
+    copies.hosts.type("repair", "near", "--yes", "-i", copies.new_key)
+    copies.hosts.must(*verify)
+    assert all(copies.readable(copies.new_kit, "near"))
+
+
+def test_a_switch_to_an_earlier_copy_does_not_bring_the_old_keys_back(copies: TwoCopies) -> None:
+    (copies.root / "moved").mkdir()
+    copies.hosts.must("copy", "far", copies.root / "moved")
+    assert "include near" in copies.replace("far").err
+    copies.hosts.must("copy", "far", copies.root / "moved", "--switch")
+    copies.hosts.must("run", "--once")  # nothing is due, but the archive needs a backup there
+    assert copies.readable(copies.new_kit, "moved") == [True] * 3
+    assert not any(copies.readable(copies.kit, "moved"))
 
 
 def test_keys_of_an_earlier_replacement_are_never_taken_for_new_ones(copies: TwoCopies) -> None:

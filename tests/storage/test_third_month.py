@@ -206,6 +206,10 @@ def test_each_storage_has_its_own_credentials(
     both = first.credentials_for("SOURCE") | second.credentials_for("TARGET")
     assert cli.json("copy", first.location, target, **NO_METADATA, **both)["new_points"] == 2
 
+    cli.json("copy", "near", second.location.replace("/etcd", "/near"), "--switch", **host, **second.credentials)
+    first.server.stop()
+    cli.json("backup", **host)
+
 
 def test_in_a_locked_bucket_the_new_keys_are_locked_too_and_the_command_says_what_the_old_ones_keep(
     tmp_path: Path, providers: tuple[Provider, Provider], capsys: pytest.CaptureFixture[str]

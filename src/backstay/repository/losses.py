@@ -30,7 +30,7 @@ class Losses:
     files: frozenset[str] = frozenset()
     """The names of runs and holds."""
     slots: Mapping[str, str] = field(default_factory=dict)
-    """The SHA-256 of the new slot that has replaced a lost one, by name."""
+    """The SHA-256 of each slot that has replaced a lost one, or that of a replaced key, by name."""
     archives: frozenset[str] = frozenset()
     """The ids of the backups after which the archive has a gap."""
 

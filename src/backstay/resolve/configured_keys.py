@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import socket
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
@@ -39,6 +40,8 @@ class SetupKeys(NamedTuple):
     kit: RecoveryKit | None
     served: tuple[str, ...]
     """The locations of the other repositories that `kit` serves."""
+    host_label: str
+    """The name of this host in `model`. A host needs one name in all copies, or `revoke` could hit another host."""
 
     def applied_to(self, options: InitOptions) -> InitOptions:
         """`options` with these keys."""
@@ -68,8 +71,11 @@ def setup_keys(
             why="the kit has replaced another one, and therefore opens only repositories that it has signed",
             next_step="add --root-key FILE; with `--root-key -`, you can paste the kit",
         )
+    own = repository.trust.writer(state_of(access, repository).signing_key().public)
     served = tuple(entry.location for entry, one in written.items() if kit and kit.root.public in one.roots)
-    return SetupKeys(model, repository.trust.recipients, repository.roots, kit, served)
+    return SetupKeys(
+        model, repository.trust.recipients, repository.roots, kit, served, own.label if own else socket.gethostname()
+    )
 
 
 def _written_by_host(

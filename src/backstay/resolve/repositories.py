@@ -154,7 +154,7 @@ class Access:
             return self.environment
         from backstay.resolve.saved_credentials import with_saved_variables
 
-        return with_saved_variables(self.environment, files)
+        return with_saved_variables(self.environment, files, is_configured=bool(self.storage_name(location)))
 
     def credential_files(self, location: str | Location) -> list[Path]:
         """The files from which `credentials` come."""

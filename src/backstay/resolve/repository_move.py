@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.agent.journal import RunJournal
 from backstay.backups.create.host_state import StateOfCopy
 from backstay.blobs.location import parse_location
 from backstay.config.model import Configuration
@@ -14,7 +15,8 @@ from backstay.config.parser import read
 from backstay.config.template import with_location
 from backstay.durable import LocalDisk, rewrite
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.repository import open_repository
+from backstay.repository.repository import Repository, open_repository
+from backstay.repository.trust.rewrap import RewrapPlan, plan_rewrap, rewrap, slot_names
 from backstay.resolve.repositories import Access, opened_store, state_of
 from backstay.resolve.repository_names import Named
 from backstay.resolve.timer_credentials import TimerCredentials, access_to_new_location
@@ -72,7 +74,19 @@ def switch_to_copy(move: Move, access: Access, reporter: Reporter) -> tuple[str,
     rewrite(LocalDisk(), move.file, move.text.encode())
     for one in credentials:
         one.save(reporter)
+    for cluster in move.configuration.clusters_of(move.name):  # the archive needs a backup of this host in the copy
+        RunJournal(access.state_directory, cluster.name, LocalDisk()).request()
     return tuple(dict.fromkeys(name for one in credentials for name in one.unsaved))
+
+
+def remove_former_slots(source: Repository, copy: Repository) -> int:
+    """Delete the slots of former recipients that only `copy` still has. Returns how many of them had to stay.
+
+    `backstay copy` deletes nothing, so a key that was replaced after an earlier copy would open the backups again.
+    """
+    in_source = set(slot_names(source))
+    stale = tuple(name for name in plan_rewrap(copy, copy.trust.recipients).stale if name not in in_source)
+    return len(rewrap(copy, RewrapPlan(0, (), stale)).kept)
 
 
 def adopt_copy(location: str, access: Access) -> None:

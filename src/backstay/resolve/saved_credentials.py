@@ -82,11 +82,17 @@ def for_storage(variables: Mapping[str, str], repository: str) -> Mapping[str, s
     return {name: text for name, text in _merged(own, variables).items() if own.get(name) != ""}
 
 
-def with_saved_variables(environment: Mapping[str, str], files: Iterable[Path]) -> Mapping[str, str]:
-    """`environment`, completed by these files of variables. An earlier file takes precedence."""
+def with_saved_variables(
+    environment: Mapping[str, str], files: Iterable[Path], *, is_configured: bool = True
+) -> Mapping[str, str]:
+    """`environment`, completed by these files of variables. An earlier file takes precedence.
+
+    For a storage that backstay.toml does not have, the shell's credentials count even if they are another repository's own.
+    """
+    merge = merge_variables if is_configured else _merged
     for file in files:
         with contextlib.suppress(OSError, ValueError):  # only root can read them
-            environment = merge_variables(environment, systemd_syntax.variables(file.read_bytes()))
+            environment = merge(environment, systemd_syntax.variables(file.read_bytes()))
     return environment
 
 

@@ -228,7 +228,9 @@ def _faults_of(line: str, origin: Origin | None, is_general: bool) -> Iterator[s
             continue
         placeholders = [each for each in _placeholders(words) if not origin or each.split()[-1] not in origin.arguments]
         parsed = _parse(words)
-        if name == "tag" and isinstance(parsed, click.MissingParameter):  # only backstay.toml lets it omit REPO
+        if name in ("tag", "revoke") and isinstance(
+            parsed, click.MissingParameter
+        ):  # only backstay.toml lets them omit REPO
             parsed = _parse((name, _NOWHERE, *words[1:]))
         is_of_placeholder = placeholders and type(parsed) is click.BadParameter
         has_default = isinstance(parsed, click.MissingParameter) and isinstance(parsed.param, CompletedArgument)

@@ -10,6 +10,7 @@ After an error in step 2 the prepared key is dropped, and after an interruption 
 from __future__ import annotations
 
 import itertools
+from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
@@ -58,10 +59,15 @@ def new_writer(repository: Repository, key: str, label: str, *, may_number: bool
             f"the repository already has a host with the name `{label}`",
             next_step="choose another name with --writer NAME",
         )
-    numbered = itertools.chain([label], (f"{label}-{number}" for number in itertools.count(2)))
-    free = require_label(next(name for name in numbered if name not in labels))
+    free = free_label(label, labels)
     only_backs_up: dict[str, int] | None = {} if repository.trust.has_roles and not is_maintainer else None
     return TrustedWriter(key, free, None, only_backs_up)
+
+
+def free_label(label: str, taken: Collection[str]) -> str:
+    """`label`, with a number if it is taken. Raises `USAGE`."""
+    numbered = itertools.chain([label], (f"{label}-{number}" for number in itertools.count(2)))
+    return require_label(next(name for name in numbered if name not in taken))
 
 
 def plan_rotation(repository: Repository, state: WriterState, entropy: Entropy) -> KeyPlan:

@@ -39,7 +39,7 @@ from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.lineage.point_states import as_promised
 from backstay.repository.losses import Losses
 from backstay.repository.notes.write_offs import written_off
-from backstay.repository.points.damage import ESSENTIAL, epoch_of_run, expected_sha256, lost_points
+from backstay.repository.points.damage import ESSENTIAL, epoch_of_run, expected_sha256, lost_points, needed_slots
 from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.retention import holds
@@ -238,7 +238,7 @@ def _plan_keys(
     if not repository.is_sealed:
         return plan
     recipients = {recipient.id: recipient for recipient in repository.trust.recipients}
-    named = dict.fromkeys(slot for point in catalogue.points for slot in point.slots)
+    named = dict.fromkeys(slot for point in catalogue.points for slot in needed_slots(repository, point))
     damaged = {
         slot.name: recipient
         for slot in named

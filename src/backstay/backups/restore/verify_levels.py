@@ -30,7 +30,7 @@ from backstay.repository.lineage.manifest import Manifest, RunReference, SlotRef
 from backstay.repository.lineage.point_states import as_promised
 from backstay.repository.lineage.references import Reference
 from backstay.repository.notes.verification_results import DRILLED
-from backstay.repository.points.damage import expected_sha256, is_accepted_loss
+from backstay.repository.points.damage import expected_sha256, is_accepted_loss, needed_slots
 from backstay.repository.points.native_records import proven_revisions
 from backstay.repository.points.reader import RESTORED_CLASSES, PointReader, VerifyingReader
 from backstay.repository.repository import Entropy, Repository
@@ -195,7 +195,7 @@ class PointVerifier:
         return True
 
     def _check_listed(self, manifest: Manifest) -> list[Finding]:
-        parts: list[RunReference | SlotReference] = [*manifest.runs, *self._slots(manifest)]
+        parts: list[RunReference | SlotReference] = [*manifest.runs, *needed_slots(self._repository, manifest)]
         return [
             RUN_MISSING.at(
                 part.name, "does not exist" if size is None else f"has {size} bytes instead of {part.size} bytes"
@@ -206,14 +206,9 @@ class PointVerifier:
             and (size is None or expected_sha256(self._repository, part) == part.sha256)
         ]
 
-    def _slots(self, manifest: Manifest) -> list[SlotReference]:
-        """The slots that must exist. Those of removed recipients may have been deleted."""
-        trusted = {recipient.id for recipient in self._repository.trust.recipients}
-        return [slot for slot in manifest.slots if object_names.slot_recipient(slot.name) in trusted]
-
     def _check_intact(self, manifest: Manifest) -> list[Finding]:
         self._progress.begin(f"hashing {manifest.id}", manifest.stored_bytes)
-        files: list[Reference] = [*manifest.runs, *self._slots(manifest)]
+        files: list[Reference] = [*manifest.runs, *needed_slots(self._repository, manifest)]
         return [finding for file in files if (finding := self._check_hash(file)) is not None]
 
     def _check_hash(self, file: Reference) -> Finding | None:

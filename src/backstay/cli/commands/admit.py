@@ -11,7 +11,7 @@ import click
 from backstay import errors
 from backstay.backups.all_copies.repository_place import RepositoryPlace
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.create.signing_keys import admitted_writer, plan_admission, put_key
+from backstay.backups.create.signing_keys import admitted_writer, free_label, plan_admission, put_key
 from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
 from backstay.cli.options.shared import switch_option
@@ -54,8 +54,8 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
     The last backup of a host that is gone does not expire by itself. This command compares it with the later backups, and releases
     it if they continue it. It does so on a host that is already admitted, too.
     """
-    label = require_label(writer or (socket.gethostname() or "this host") + ("-maintainer" if maintainer else ""))
     copies = call.all_copies()
+    label = require_label(writer) if writer else _label_in_all(call, copies, is_maintainer=maintainer)
 
     def work(place: RepositoryPlace, kit: KitFile) -> Outcome:
         state = place.state.maintainer if maintainer else place.state
@@ -83,6 +83,28 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
     return show_outcomes(call, copies, call.change_trust(root_key, work, copies))
 
 
+def _label_in_all(call: RepositoryCall, copies: AllCopies, *, is_maintainer: bool) -> str:
+    """The name that this host has in some copy, or one that is free in all. Otherwise `revoke NAME` could hit two hosts."""
+    usual = require_label((socket.gethostname() or "this host") + ("-maintainer" if is_maintainer else ""))
+    taken: set[str] = set()
+
+    def own_writer(place: RepositoryPlace) -> TrustedWriter | None:
+        taken.update(writer.label for writer in place.repository.trust.writers)
+        return admitted_writer(place.repository, place.state.maintainer if is_maintainer else place.state)
+
+    if own := next(filter(None, copies.run_in_repositories(own_writer).values()), None):
+        return own.label
+    if usual in taken:
+        revoke = suggest(OWN, "backstay revoke {} --root-key KIT", usual)
+        if call.location:
+            revoke = suggest(OWN, "backstay revoke {} {} --root-key KIT", call.name, usual)
+        call.reporting.note(
+            f"the repository already has another key with the name `{usual}`; if that key is lost and not yet revoked, run "
+            f"`{revoke}`, where KIT is your recovery kit"
+        )
+    return free_label(usual, taken)
+
+
 def _admit(
     call: RepositoryCall,
     place: RepositoryPlace,
@@ -95,11 +117,6 @@ def _admit(
 ) -> TrustedWriter:
     opened = place.repository
     plan = plan_admission(opened, label, may_number=may_number, is_maintainer=is_maintainer, entropy=os.urandom)
-    if plan.writer.label != label:
-        call.reporting.note(
-            f"the repository already has another key with the name `{label}`; if that key is lost and not yet revoked, run "
-            f"`{suggest(OWN, 'backstay revoke REPO {} --root-key KIT', label)}`, where KIT is your recovery kit"
-        )
     if not call.dry_run:
         put_key(opened, state, kit.keys.root, plan, now=call.now(), entropy=os.urandom)
         state.pin(opened.description.root)

@@ -22,8 +22,9 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, Command, suggest
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.trust.update import hosts_with_backups
 from backstay.resolve.repositories import Access, full_location, opened_destination
-from backstay.resolve.repository_move import Move, plan_move, switch_to_copy
+from backstay.resolve.repository_move import Move, plan_move, remove_former_slots, switch_to_copy
 from backstay.resolve.repository_names import Named, look_up
 from backstay.resolve.storage_credentials import SOURCE, TARGET, access_to_side
 from backstay.text.values import size_text
@@ -75,6 +76,7 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
             opened, destination, progress=progress, begin=lambda: state.pin(opened.description.root)
         )
         state.see_copy(call.state(opened), report.catalogue)
+        kept_slots = remove_former_slots(opened, report.target) if switch else 0
         unlocked = lock_copy(opened, report.target, call.now())
         is_lock_required = locked_as is not None and locked_as.entry.lock
         if locked_as is not None and is_lock_required:
@@ -84,16 +86,32 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
     else:
         _switch(call, move, report, target_access)
     _warn(call, report, unlocked, target)
-    if move is None and found is None and call.access.named is not None and not report.plan.present:
-        switching = suggest(OWN, "backstay copy {} {} --switch", call.name, target)
-        call.reporting.note(f"if the backups of {call.name} are to go there from now on, run `{switching}`")
-    return ExitStatus.WARNINGS if report.damaged_batches or (unlocked and is_lock_required) else ExitStatus.OK
+    if kept_slots:
+        call.reporting.warn("a removed key still opens earlier backups there, because the storage has kept its files")
+    if move is None and found is None:
+        _offer_switch(call, report, target)
+    return (
+        ExitStatus.WARNINGS
+        if report.damaged_batches or kept_slots or (unlocked and is_lock_required)
+        else ExitStatus.OK
+    )
+
+
+def _offer_switch(call: RepositoryCall, report: CopyReport, target: str) -> None:
+    """Only after the first copy: a job that updates a copy every night has no use for it."""
+    if call.access.named is not None and not report.plan.present:
+        command = suggest(OWN, "backstay copy {} {} --switch", call.name, target)
+        call.reporting.note(f"if the backups of {call.name} are to go there from now on, run `{command}`")
 
 
 def _switch(call: RepositoryCall, move: Move, report: CopyReport, access: Access) -> None:
     unsaved = switch_to_copy(move, access, call.reporting)
-    with_backups = {point.writer for point in report.catalogue.points}
-    hosts = [one.label for one in report.target.trust.writers if one.revoked is None and one.key in with_backups]
+    hosts = hosts_with_backups(report.target, report.catalogue)
+    for other in report.target.trust.writers:
+        if other.revoked is None and other.label not in hosts and hosts:
+            call.reporting.warn(
+                f"{other.label} may use {move.name} too, as a maintainer: change its backstay.toml yourself"
+            )
     following: list[Command] = []
     for cluster in move.configuration.clusters_of(move.name):
         if len(hosts) > 1:

@@ -123,7 +123,7 @@ def command(
         single_writer,
     )
     if not plaintext:
-        options = _with_existing_keys(options, call, root_key)
+        options = _with_existing_keys(options, call, root_key, has_label=bool(writer))
     if root_key is not None:
         options = replace(options, kit=read_kit_file(root_key).keys)
     planned, _ = init.planned_recipients(options, os.urandom)
@@ -171,7 +171,9 @@ def command(
         call.reporting.note(f"move these secret keys to another machine: {', '.join(written)}")
 
 
-def _with_existing_keys(options: InitOptions, call: RepositoryCall, root_key: Path | None) -> InitOptions:
+def _with_existing_keys(
+    options: InitOptions, call: RepositoryCall, root_key: Path | None, *, has_label: bool
+) -> InitOptions:
     """Add the key that backstay.toml names for this repository. If no recipient is given, also use --identity, or else inherit."""
     named = call.access.named
     has_recipients = bool(options.recipients or options.passphrase)
@@ -186,7 +188,16 @@ def _with_existing_keys(options: InitOptions, call: RepositoryCall, root_key: Pa
             label = f"{stem}-{len(given) + 1}" if stem in (*given.values(), init.RECOVERY_LABEL) else stem
             options = replace(options, recipients=(*options.recipients, (label, keys[0])))
             call.reporting.note(f"{file} will open this repository")
-    if has_recipients or files or named is None:
+    if has_recipients or files:
+        return options
+    return _with_keys_of_setup(options, call, root_key, has_label=has_label)
+
+
+def _with_keys_of_setup(
+    options: InitOptions, call: RepositoryCall, root_key: Path | None, *, has_label: bool
+) -> InitOptions:
+    """Take over the keys of the cluster's other repositories."""
+    if (named := call.access.named) is None:
         return options
     clusters = named.configuration.clusters_of(named.entry.name)
     others = [entry for cluster in clusters for entry in cluster.repositories if entry != named.entry]
@@ -196,7 +207,7 @@ def _with_existing_keys(options: InitOptions, call: RepositoryCall, root_key: Pa
     if existing is None:
         return options
     call.reporting.note(f"the keys of {existing.model.name} will open this repository")
-    return existing.applied_to(options)
+    return existing.applied_to(options if has_label else replace(options, writer_label=existing.host_label))
 
 
 def _print_made(made: Founded, call: RepositoryCall, kit: str = "") -> None:

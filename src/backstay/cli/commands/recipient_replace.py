@@ -74,6 +74,7 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
     for text in remains:
         call.reporting.warn(text)
     warn_of_failures(copies, call.reporting, "may still have the old keys")
+    call.note_other_copies()
     if copies.failures:
         call.reporting.warn(f"keep the old keys and {directory}, and run this command again when that is mended")
     return ExitStatus.OK if is_complete else ExitStatus.WARNINGS
@@ -123,10 +124,11 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
     parts = [pairs(rows), f"Whoever had the old keys still has:\n{bullets(stays)}"]
     if away := [_advice(key) for key in plan.keys if key.file is not None]:
         parts.append(f"These keys must leave this host:\n{bullets(away)}")
-    if plan.new_kit is not None and len(plan.hosts) > 1:
+    hosts = sorted({host for result in results.values() for host in result.hosts})
+    if plan.new_kit is not None and len(hosts) > 1:
         # Until a host has read the repositories, somebody with the old kit could put the old documents back unnoticed.
         note = "each host then knows the new kit"
-        parts.append(f"Next:\n  {suggest(OWN, 'backstay status --hosts {}', ','.join(plan.hosts), note=note)}")
+        parts.append(f"Next:\n  {suggest(OWN, 'backstay status --hosts {}', ','.join(hosts), note=note)}")
     return "\n\n".join(parts)
 
 

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 import click
 
 from backstay import errors
-from backstay.backups.all_copies.backups import Backup
 from backstay.backups.all_copies.repository_place import RepositoryPlace
 from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
@@ -20,8 +19,10 @@ from backstay.cli.output.copies import Outcome, show_outcomes
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.errors.suggest import OWN, advice, suggest
+from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.trust.revocation import ArchiveLoss, archive_loss, put_revocation
 from backstay.repository.trust.update import Revocation, plan_revocation
+from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.kits import KitFile
 
 _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
@@ -53,7 +54,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
     """
     copies = call.all_copies()
     _first_revoked(since)
-    backups = [] if call.location else [copies.choose(wanted) for wanted in since]
+    backups = _find(copies, since) if since and not call.location else []
     known: set[str] = set()
 
     def work(place: RepositoryPlace, kit: KitFile) -> Outcome | None:
@@ -64,7 +65,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
             raise _not_one_host(len(found), writer, known)
         if not found:
             return None
-        first = since if call.location else [_id_in(place.name, backup, writer) for backup in backups]
+        first = since if call.location else [_id_in(place, backup, writer) for backup in backups]
         plan = plan_revocation(place.catalogue, found[0], _first_revoked(first))
         loss = archive_loss(opened, place.catalogue, plan.writer) if since else ArchiveLoss()
         if not call.dry_run:
@@ -89,14 +90,28 @@ def _not_one_host(count: int, wanted: str, known: Iterable[str]) -> errors.Backs
     )
 
 
-def _id_in(name: str, backup: Backup, writer: str) -> str:
-    """The id of `backup` in the repository `name`. Without it, nobody knows which backups are suspect there."""
-    for copy in backup.copies:
-        if copy.place == name:
-            return copy.id
-    command = suggest(OWN, "backstay revoke {} {} --from BACKUP --root-key KIT", name, writer)
+def _signed_backups(place: RepositoryPlace) -> list[Manifest]:
+    """Also those that are no longer trusted, because the command is repeated for a copy that was away."""
+    manifests = (one for lineage in place.catalogue.lineages for one in (*lineage.manifests, *lineage.ignored))
+    return [manifest for manifest in manifests if manifest.kind == BACKUP]
+
+
+def _find(copies: AllCopies, ids: Sequence[str]) -> list[Manifest]:
+    known = {one.id: one for backups in copies.run_in_repositories(_signed_backups).values() for one in backups}
+    for wanted in ids:
+        if wanted not in known:
+            raise copies.not_found(wanted)
+    return [known[wanted] for wanted in ids]
+
+
+def _id_in(place: RepositoryPlace, backup: Manifest, writer: str) -> str:
+    """The id of the copy of `backup` in `place`. Without it, nobody knows which backups are suspect there."""
+    for own in _signed_backups(place):
+        if (own.cluster, own.time) == (backup.cluster, backup.time):
+            return own.id
+    command = suggest(OWN, "backstay revoke {} {} --from BACKUP --root-key KIT", place.name, writer)
     raise errors.POINT_NOT_FOUND.error(
-        f"it has no copy of {backup.first.id}", next_step=f"name its first suspect backup with `{command}`"
+        f"it has no copy of {backup.id}", next_step=f"name its first suspect backup with `{command}`"
     )
 
 

@@ -41,7 +41,20 @@ def put_slots(repository: Repository, epoch: EpochKey) -> tuple[SlotReference, .
 
     If a key service does not answer, its slot is left out, so that the backup does not fail. `backup` warns, and a later
     backup of the same epoch creates the slot. The error of the service is raised only if the epoch would have no slot at all.
+
+    The keys may be replaced while a long command works, and the old ones thrown away. So the slots are those of the recipients
+    that are trusted after the last one is stored. A later replacement finds the epoch, and adds its own.
     """
+    repository.refresh_trust()
+    while True:
+        trust = repository.trust
+        slots = _put_slots_of_trust(repository, epoch)
+        repository.refresh_trust()
+        if repository.trust.recipients == trust.recipients:
+            return slots
+
+
+def _put_slots_of_trust(repository: Repository, epoch: EpochKey) -> tuple[SlotReference, ...]:
     there = {blob.name for blob in repository.store.list(f"{object_names.KEYS}{epoch.id}/")}
     found = []
     failure: errors.BackstayError | None = None

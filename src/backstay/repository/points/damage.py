@@ -18,6 +18,7 @@ ESSENTIAL = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED, ObjectClas
 """Without one of these runs, nothing of a backup can be restored."""
 OPTIONAL = (ObjectClass.LOG, ObjectClass.COMPANIONS)
 """etcd's data can be restored without these runs."""
+_NO_HASH = "0" * 64
 
 
 def epoch_of_run(repository: Repository, run: RunReference) -> EpochId | None:
@@ -31,6 +32,23 @@ def epoch_of_run(repository: Repository, run: RunReference) -> EpochId | None:
 def expected_sha256(repository: Repository, file: Reference) -> str:
     """The hash in the manifest, or that of the slot with which a repair has replaced `file`."""
     return written_off(repository).slots.get(file.name, file.sha256) if isinstance(file, SlotReference) else file.sha256
+
+
+def needed_slots(repository: Repository, point: Manifest) -> list[SlotReference]:
+    """The slots of `point` that must exist: those of today's recipients, if the manifest or a later signed note has their hash.
+
+    One that only a note knows has no size and no hash here; `expected_sha256` has the hash.
+    """
+    listed = {slot.name: slot for slot in point.slots}
+    needed = []
+    for epoch in dict.fromkeys(filter(None, map(object_names.slot_epoch, listed))):
+        for recipient in repository.trust.recipients:
+            name = object_names.slot(epoch, recipient.id, recipient.type)
+            if name in listed:
+                needed.append(listed[name])
+            elif name in written_off(repository).slots:
+                needed.append(SlotReference(name, 0, _NO_HASH))
+    return needed
 
 
 def is_accepted_loss(repository: Repository, file: Reference) -> bool:

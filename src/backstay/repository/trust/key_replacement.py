@@ -4,7 +4,7 @@
     2  prove that they open the backups
     3  sign the notes of the old root key again with the new one
     4  store one trust document, which names the new keys instead of the old ones
-    5  repeat 1 and 2 for an epoch that a host has begun meanwhile, and delete the old slots of the proven epochs
+    5  repeat 1 and 2 for an epoch that a host has begun meanwhile, note the hashes of the new slots, and delete the old ones
 
 Until step 4, the old keys do everything as before. From then on, the new ones do. Each step may run twice, so the same call
 finishes an interrupted one.
@@ -12,7 +12,7 @@ finishes an interrupted one.
 
 from __future__ import annotations
 
-import hashlib
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
@@ -25,12 +25,14 @@ from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.commit import put_once
+from backstay.repository.losses import Losses
 from backstay.repository.notes import recipient_proofs
 from backstay.repository.notes.note import INVALID
-from backstay.repository.repository import Repository
+from backstay.repository.notes.write_offs import put_write_off, written_off
+from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.repository.trust.rewrap import RewrapPlan, epochs, plan_rewrap, require_all_trust, rewrap, slot_names
-from backstay.repository.trust.update import put_trust, require_root
+from backstay.repository.trust.update import hosts_with_backups, put_trust, require_root
 from backstay.telemetry import Progress
 
 _SIGNED_BY_ROOT = (object_names.CONFIRMATIONS, object_names.WRITE_OFFS, object_names.RELEASES, recipient_proofs.PREFIX)
@@ -64,6 +66,8 @@ class Replaced:
     locked: frozenset[EpochId]
     keeps_versions: bool
     """Whether the storage keeps the deleted slots as older versions."""
+    hosts: tuple[str, ...]
+    """The hosts that make the backups."""
 
 
 def replace_keys(
@@ -74,7 +78,8 @@ def replace_keys(
     Raises `KEY_UNAVAILABLE` if the new keys do not open the backups, and the errors of `put_trust` and of the storage.
     """
     require_root(repository, root)
-    require_all_trust(read_catalogue(repository))
+    catalogue = read_catalogue(repository)
+    require_all_trust(catalogue)
     repository.add_identities(replacement.recipients.values())
     is_new = not replacement.is_stored(repository)
     if is_new:
@@ -86,6 +91,7 @@ def replace_keys(
         repository.read_trust()
     listed = _old_slots(repository, replacement)  # first, so that the proof covers the epoch of each
     unopened = _add_slots(repository, replacement, progress)
+    _note_hashes(repository, replacement, unopened, replacement.root or root, now)
     replaced_slots = tuple(name for name in listed if object_names.slot_epoch(name) not in unopened)
     deleted = rewrap(repository, RewrapPlan(0, (), replaced_slots))
     locked = frozenset(filter(None, map(object_names.slot_epoch, deleted.kept)))
@@ -94,6 +100,7 @@ def replace_keys(
         unopened=unopened,
         locked=locked,
         keeps_versions=lifecycle_of(repository.store).is_versioned,
+        hosts=tuple(hosts_with_backups(repository, catalogue)),
     )
 
 
@@ -124,6 +131,18 @@ def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> Non
         )
 
 
+def _note_hashes(
+    repository: Repository, replacement: KeyReplacement, unopened: frozenset[EpochId], root: SigningKey, now: datetime
+) -> None:
+    """No manifest has the hashes of the new slots. Without a signed note, `verify` and `repair` would not notice their damage."""
+    repository.losses = None  # other notes count since the root key was replaced
+    proven = [epoch for epoch in epochs(repository) if epoch not in unopened]
+    names = {object_names.slot(epoch, new.id, new.type) for epoch in proven for new in replacement.recipients}
+    unnoted = names.intersection(slot_names(repository)) - written_off(repository).slots.keys()
+    hashes = {name: sha256_text(repository.fetch(name)) for name in unnoted}
+    put_write_off(repository, Losses(slots=hashes), root, now=now, entropy=os.urandom)
+
+
 def _old_slots(repository: Repository, replacement: KeyReplacement) -> list[str]:
     old = set(map(recipient_id, replacement.old))
     return [name for name in slot_names(repository) if object_names.slot_recipient(name) in old]
@@ -140,4 +159,4 @@ def _sign_notes_again(repository: Repository, new_root: SigningKey) -> None:
             if note.key in repository.roots:
                 signed = sign_document(note.fields, new_root)
                 folder = blob.name.rpartition("/")[0]
-                put_once(repository.store, f"{folder}/{hashlib.sha256(signed).hexdigest()[:16]}", signed)
+                put_once(repository.store, f"{folder}/{sha256_text(signed)[:16]}", signed)

@@ -137,6 +137,12 @@ def with_maintainers(
     return tuple(replace(writer, only_backs_up=role(writer)) for writer in writers)
 
 
+def hosts_with_backups(repository: Repository, catalogue: Catalogue) -> list[str]:
+    """The labels of the trusted writers that have made a backup. A label is normally the name of the host."""
+    keys = {point.writer for point in catalogue.points}
+    return [writer.label for writer in repository.trust.writers if writer.revoked is None and writer.key in keys]
+
+
 def _newest(catalogue: Catalogue, lineage: str) -> int:
     """The highest sequence of a lineage, whoever signed it."""
     return max(

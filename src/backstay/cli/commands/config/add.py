@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import socket
 from pathlib import Path
 
 import click
@@ -103,7 +102,7 @@ def command(
     ]
     ending = "Nothing was written."
     if not call.dry_run:
-        options = InitOptions(writer_label=socket.gethostname() or "this host", single_writer=single_writer)
+        options = InitOptions(writer_label=existing.host_label or "this host", single_writer=single_writer)
         extended = read(text.encode()).require(str(file))
         access = access_to_new_location(access, extended, extended.clusters[chosen.name], name)
         credentials = TimerCredentials(file, extended, extended.clusters[chosen.name], access)
