@@ -1,7 +1,8 @@
 """What catching up costs etcd, beside `etcdctl snapshot save`: `python -m bench.catching_up [--etcd 3.5.35] [--other-mib 500]`.
 
 A real etcd gets a backlog of puts of 1,000 bytes. Then one run of the timer stores it, while a client puts every 20 ms.
-What that client costs etcd is measured before, and subtracted.
+What that client costs etcd is measured before, and subtracted. A run lasts longer than a snapshot, so it meets more of the
+machine's own pauses. A sleep of the same length shows these.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -48,8 +50,10 @@ def main(arguments: Sequence[str]) -> None:
     parser.add_argument("--runs", type=int, default=3, help="the table gives medians")
     parser.add_argument("--commit", default="", help="measure this earlier backstay instead")
     chosen = parser.parse_args(arguments)
-    print("| etcd | revisions | database MiB | etcd allocates MiB | etcd's CPU s | slowest put ms | backstay |")
-    print("|---|---:|---:|---:|---:|---:|---:|")
+    print(
+        "| etcd | revisions | database MiB | etcd allocates MiB | etcd's CPU s | slowest put ms | during a sleep | backstay |"
+    )
+    print("|---|---:|---:|---:|---:|---:|---:|---:|")
     for release in chosen.etcd.split(","):
         for revisions in map(int, chosen.backlogs.split(",")):
             with tempfile.TemporaryDirectory(prefix="backstay-bench-") as directory:
@@ -68,12 +72,14 @@ def _measure(directory: Path, release: str, revisions: int, chosen: argparse.Nam
         write_revisions(client.options, revisions, _VALUE_BYTES)
         database = client.maintenance.status().database_size_bytes
         save = [peer.etcdctl, "--endpoints", etcd.endpoint, "snapshot", "save", directory / "snapshot.db"]
-        runs, snapshots = [], []
+        runs, snapshots, sleeps = [], [], []
         for _ in range(chosen.runs):
             newest = client.kv.put(b"/last", b"").header.revision
             idle = _cost(etcd, client, lambda: measure.run(["sleep", "1"]))
             snapshots.append(_without(idle, _cost(etcd, client, lambda: measure.run(save, {"ETCDCTL_API": "3"}))))
             runs.append(_without(idle, _cost(etcd, client, lambda: host.measure("run", "--once"))))
+            sleep = partial(measure.run, ["sleep", f"{runs[-1].command.seconds:.2f}"])
+            sleeps.append(_cost(etcd, client, sleep).slowest_put)
             if (report := read_reports(directory / "host/state", "etcd")["near"]).revision < newest:
                 print(f"the run has not caught up: {report.paused}", file=sys.stderr)
             shutil.rmtree(directory / "host")
@@ -87,6 +93,7 @@ def _measure(directory: Path, release: str, revisions: int, chosen: argparse.Nam
         pair(lambda cost: cost.allocated_bytes / (1 << 20), ".0f"),
         pair(lambda cost: cost.processor_seconds, ".2f"),
         pair(lambda cost: cost.slowest_put * 1000, ".0f"),
+        f"{median(sleeps) * 1000:.0f}",
         f"{own.processor_seconds:.1f} s, {own.private_bytes >> 20} MiB",
     )
     print(f"| {release} | {revisions:,} | {database >> 20} | {' | '.join(cells)} |", flush=True)

@@ -117,7 +117,7 @@ def _add_day(day: BusyDay, host: Host, clock: LaterClock, etcd: EtcdProcess, cli
 
 
 def _back_up(host: Host) -> None:
-    """The nightly backup, which takes the batches over. The raft index would show that etcd was restored, so it is hidden."""
+    """The nightly backup. The raft index would show that etcd was restored, so it is hidden."""
     with mock.patch.object(fingerprint, "raft_index_of", return_value=0), redirect_stdout(sys.stderr):
         run(["backup"], host.environment)
     lineages = list(Path(host.environment["BACKSTAY_HOST_ROOT"], "near", "manifests").iterdir())

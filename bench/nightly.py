@@ -42,7 +42,7 @@ from tests.support.kubernetes.encrypted_values import configuration, encrypt
 SECRETS_PER_GIB, KEY = 20_000, "aescbc:one:a"
 PUT_SECONDS = 0.02
 HOURLY = "0 * * * *"
-RUNS = {"the first run": 0, "a later run": 60, "nothing due": 61}
+RUNS = {"the first run": 0, "a later run": 60}
 """The minute of each kind of run."""
 SAVE = "`etcdctl snapshot save`"
 INTRODUCTION = """## The nightly run
@@ -270,13 +270,13 @@ def main(arguments: list[str]) -> None:
         lines += rows
     method = surroundings.file_system(Path(tempfile.gettempdir()))
     lines += ["", f"Medians of {chosen.runs} runs; {method}; {surroundings.load()}. {checks}"]
-    if chosen.days:
-        idle = "; ".join(map(measure_idle_run, chosen.days))
-        lines.append(f"With hourly backups of a small store, a run with nothing due takes {idle}.")
     document = "\n".join(lines)
     print(document)
     if chosen.write:
         publish("nightly", document)
+    if chosen.days:  # the page has the cost of an idle run from `bench.idle_run`
+        idle = "; ".join(map(measure_idle_run, chosen.days))
+        print(f"With hourly backups of a small store, a run with nothing due takes {idle}.")
 
 
 if __name__ == "__main__":
