@@ -55,6 +55,7 @@ CAUSES = frozenset(rule.cause for rule in RULES)
 _BLOCK_A_RECOVERY = ("image-missing", "kubelet-fails", "disk-full", "disk-read-only", "inodes-gone", "database-locked")
 _BLOCK_A_START = ("settings-wrong", "owner-wrong", "out-of-memory", "port-taken")
 _ALL_CLEAR = "Nothing is wrong."
+_ONLY_WARNINGS = "Nothing is broken; see the warnings."
 _CHECK_OF_ROW = {
     **dict.fromkeys((Row.KUBECTL, Row.API_SERVER), api_server.readiness),
     **dict.fromkeys((Row.ETCD, Row.ADDRESS, Row.PEERS), quorum.members),
@@ -136,8 +137,9 @@ def of_checks(sheet: FactSheet, checks: Collection[Check]) -> FactSheet:
 
 
 def beside_sheet(summary: str, sheet: FactSheet) -> str:
-    """An unusual fact forbids a bare all-clear, even if no rule knows it."""
-    return "etcd serves now, but some facts are unusual." if summary == _ALL_CLEAR and sheet.marked else summary
+    """An unusual fact forbids an all-clear, even if no rule knows it."""
+    is_all_clear = summary in (_ALL_CLEAR, _ONLY_WARNINGS)
+    return "etcd serves now, but some facts are unusual." if is_all_clear and sheet.marked else summary
 
 
 def background_for(
@@ -248,7 +250,7 @@ def _against(warning: Finding, facts: Facts) -> Command:
 def all_clear(findings: Sequence[Finding]) -> str:
     """The answer for a healthy cluster. The past never justifies a recovery, but it forbids a bare all-clear."""
     if main_warning(findings) is not None:
-        return "Nothing is broken; see the warnings."
+        return _ONLY_WARNINGS
     if any(finding.code == stalls.RECENT_STALL.code for finding in findings):
         return "etcd serves now, but has had trouble."
     return _ALL_CLEAR

@@ -25,6 +25,9 @@ from backstay.doctor.sheet.collector import sheet_of
 from backstay.doctor.sheet.relevance import reads_log
 from backstay.doctor.vitals.counters import Counters
 from backstay.doctor.vitals.load import load_of
+from backstay.doctor.vitals.log_events import Complaint, RecentLog
+from backstay.doctor.vitals.member import Vitals
+from backstay.doctor.vitals.symptoms import find_symptoms
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.metrics_page import Metrics
@@ -113,6 +116,8 @@ def test_two_quick_restarts_forbid_an_all_clear_and_show_the_address_of_the_prob
     said = " ".join(screen(killed).split())
     assert said.startswith("OK: etcd serves now, but some facts are unusual.")
     assert "2 restarts" in said
+    warned = replace(killed, private_paths=TRIGGERS["mode-too-open"]().private_paths)
+    assert screen(warned).startswith("OK:    etcd serves now, but some facts are unusual.")
     assert "the liveness probe asks 127.0.0.1:2381, but etcd listens at 10.0.0.1:2381" in said
 
 
@@ -141,6 +146,12 @@ def test_a_failed_probe_is_quoted_only_if_the_kubelet_has_just_ended_etcd_for_it
 def test_the_kubelets_trouble_with_the_api_server_is_not_quoted_as_one_with_etcd() -> None:
     line = 'E0104 22:16:01.815803 852 kubelet.go:3311] "Failed creating a mirror pod" err="Timeout" pod="kube-system/etcd-cp1"'
     assert "Timeout" not in texts(replace(DOWN, kubelet_log=log_of("kubelet", [line])), Row.SUPERVISOR)[0]
+
+
+def test_no_old_process_is_said_to_answer_without_an_answer() -> None:
+    fatal = Complaint(1, NOW.timestamp(), "member has already been bootstrapped")
+    pod = Vitals(name="etcd-1", id="etcd-1", now=NOW.timestamp(), log=RecentLog(begins=0, fatal=fatal))
+    assert find_symptoms([pod]) == []
 
 
 def test_a_member_that_the_others_do_not_list_is_marked() -> None:

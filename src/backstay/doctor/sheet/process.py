@@ -115,6 +115,8 @@ def _supervisor(facts: Facts, *, is_failing: bool) -> CellDraft:
     units = {} if isinstance(facts.units, Unknown) else facts.units
     for unit, state in units.items():
         draft.add(f"{unit} is {state.value}", is_unusual=is_failing and state is not UnitState.ACTIVE)
+    if is_failing and facts.probe_failure:  # a short screen cuts the end of the cell
+        draft.mark(_kubelet_words(facts))
     _add_probe(draft, etcd, is_failing=is_failing)
     if is_failing:
         draft.mark(quoted(etcd.start_problem))
@@ -129,7 +131,7 @@ def _add_probe(draft: CellDraft, etcd: Installation, *, is_failing: bool) -> Non
     if not _misses_etcd(etcd):
         draft.add(f"liveness probe at {host}:{port}" if etcd.liveness_url else "")
         return
-    sockets = sorted(listening(etcd.flags), key=lambda socket: socket[2] != port)
+    sockets = sorted(listening(etcd.flags), key=lambda socket: (socket[2] != port, socket[0] != "listen-metrics-urls"))
     listens = ", ".join(dict.fromkeys(f"{address}:{own_port}" for _, address, own_port in sockets))
     draft.add(f"the liveness probe asks {host}:{port}, but etcd listens at {listens}", is_unusual=is_failing)
 

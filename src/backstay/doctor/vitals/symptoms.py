@@ -144,6 +144,8 @@ def _failed_start(member: Vitals) -> Symptom | None:
     """A fatal line after the start of the process that answers comes from a second process."""
     fatal = member.log.fatal if member.log is not None else None
     served = [event.time for event in member.events(EventKind.SERVING)]
+    if not served and member.reading is None:  # nothing shows that a process answers, as of a pod that only runs
+        return None
     if fatal is None or fatal.last <= max(
         *served, _last_start(member) + SETTLING_SECONDS, member.now - SHORT_LIFE_SECONDS
     ):
