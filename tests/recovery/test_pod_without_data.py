@@ -82,6 +82,30 @@ def test_a_rolling_update_that_has_lost_one_member_is_not_continued(pods: EmptyD
     status, report = pods.run("recover", "--yes")
     assert (status, report["outdated"]) == (0, ["etcd-0", "etcd-2"])
     assert pods.spec["updateStrategy"] == {"type": "OnDelete"}
+    assert set(pods.deleted) == {"etcd-1"}
+    for index, outdated in ((2, ["etcd-0"]), (0, [])):  # as the report advises
+        pods.lose(index)
+        assert pods.run("recover", "--yes")[1]["outdated"] == outdated
+    assert [pods.keys(index) for index in range(3)] == [{"before"}] * 3
+    assert (pods.spec["updateStrategy"]["type"], pods.metadata["annotations"]) == ("RollingUpdate", {})
+
+
+def test_the_same_pod_can_be_lost_twice(pods: EmptyDirStatefulSet) -> None:
+    for key in ("first", "second"):
+        pods.lose(1)
+        pods.write(key)
+        assert follow_doctor(pods, "database-damaged")[0] == 0
+    assert_whole(pods, "before", "first", "second")
+
+
+def test_a_learner_that_is_copying_is_not_begun_anew(pods: EmptyDirStatefulSet) -> None:
+    """Otherwise a store whose copy takes longer than one attempt could never be replaced."""
+    pods.lose(1)
+    assert pods.run("recover", "--yes", kill="etcd-0:promote_member")[0] == -signal.SIGKILL
+    pods.jobs.clear()
+    deleted = list(pods.deleted)
+    assert pods.run("recover", "--yes")[0] == 0
+    assert pods.deleted == deleted
     assert_whole(pods, "before")
 
 

@@ -66,6 +66,7 @@ def test_only_the_member_at_the_address_of_the_pod_is_removed() -> None:
         (members(b={"status": Status.SERVES, "cluster_id": 8}), "different clusters"),
         (members(b={"peer_urls": (URLS["c"],)}), "not exactly"),
         (members(a={"lists": (*LISTED, Member(4, ("http://d:2380",), "d"))}), "not exactly"),
+        (members(a={"lists": ()}), "has not given the list"),
         (members(initial=(URLS["a"], URLS["b"])), "--initial-cluster"),
     ],
 )

@@ -114,8 +114,11 @@ class JoinTemplate:
         return _with_container(patch, manifest, others | settings)
 
     def _releasing(self, manifest: JsonObject) -> JsonObject:
-        spec = {} if self._outdated(manifest) else {"updateStrategy": _strategy_of(manifest)}
-        return {"metadata": {"annotations": {REPLACING: None}}, "spec": spec}
+        strategy = _strategy_of(manifest)
+        if not self._outdated(manifest) or strategy["type"] == _ON_DELETE["type"]:
+            return {"metadata": {"annotations": {REPLACING: None}}, "spec": {"updateStrategy": strategy}}
+        # The replacement of the last outdated pod puts it back.
+        return {"metadata": {"annotations": {REPLACING: json.dumps({"strategy": strategy})}}, "spec": {}}
 
     def _outdated(self, manifest: JsonObject) -> tuple[str, ...]:
         wanted = text(manifest, "status", "updateRevision")
@@ -158,6 +161,8 @@ def _note_of(manifest: JsonObject) -> JsonObject:
 def _strategy_of(manifest: JsonObject) -> JsonObject:
     """The updateStrategy from before the replacement."""
     present = mapping(manifest, "spec", "updateStrategy") or {"type": "RollingUpdate"}
+    if present["type"] != _ON_DELETE["type"]:  # the replacement has not begun, or a person has chosen it since
+        return present
     return mapping(_note_of(manifest), "strategy") or present
 
 

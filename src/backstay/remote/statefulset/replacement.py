@@ -2,7 +2,8 @@
 
     hold rolling updates -> remove the member, add a learner -> new pod -> promote -> release
 
-The others have every acknowledged write, and none of them restarts. Until the new member serves, a repetition begins anew.
+The others have every acknowledged write, and none of them restarts. A repetition waits for a learner that is
+still copying, and otherwise begins anew.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from dataclasses import dataclass
 from backstay import errors
 from backstay.cluster.membership import ANSWER_SECONDS
 from backstay.host.logs import SERVES
+from backstay.kube.safe_access import mapping
 from backstay.recover.step_errors import add_last_error
 from backstay.remote.login import Login
 from backstay.remote.statefulset.connection import Volumes
@@ -29,8 +31,8 @@ from backstay.runtime.wait import wait_until
 from backstay.text.values import MemberId
 from backstay.verdict.state import MemberState
 
-_WITHOUT_DATA = re.compile("has already been bootstrapped|tocommit.* is out of range")
-"""The words of an etcd that its cluster knows, but that has no log."""
+_WITHOUT_DATA = re.compile("has already been bootstrapped|tocommit.* is out of range|permanently removed from")
+"""The words of an etcd without a log, whose cluster knows its id. After a first replacement, that id is a removed one."""
 _LINES_OF_A_START = 100
 _FEWEST_MEMBERS = 3
 
@@ -46,6 +48,8 @@ class ReplacementPlan:
     old_id: MemberId | None
     others: tuple[str, ...]
     serves: bool
+    is_copying: bool = False
+    """Whether an earlier attempt has started the learner, which then only needs its vote."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,20 +102,28 @@ class Replacement:
         refuse_template_managers(self._volumes.statefulset, is_paused=self._is_paused)
         self._template.require_permissions()
         self._volumes.control.require_permissions_for(self._pod)
-        return plan_replacement(str(self._volumes.statefulset), self._pod, self._ask_all())
+        return self._look()
 
     def carry_out(self, plan: ReplacementPlan) -> ReplacementReport:
         """Raises `JOIN_REFUSED` if the cluster has changed since the `plan`, `MEMBERSHIP_STUCK` and `COMPONENT_STUCK`."""
-        if plan_replacement(plan.statefulset, self._pod, self._ask_all()) != plan:
+        if self._look() != plan:
             raise _refusal(self._pod, "the cluster has changed since the plan", "run the same command again")
         self._template.hold()
         if not plan.serves:
-            self._join(plan)
+            if not plan.is_copying:
+                self._start_learner(plan)
+            self._promote(plan)
         if not wait_until(lambda: not self._silent(), self._clock, timeout=ANSWER_SECONDS, interval=POLL_SECONDS):
             return ReplacementReport(replaced=self._pod, outdated=(), problem="not all members serve")
         return ReplacementReport(replaced=self._pod, outdated=self._template.release(), problem="")
 
-    def _join(self, plan: ReplacementPlan) -> None:
+    def _look(self) -> ReplacementPlan:
+        statefulset = self._volumes.statefulset
+        state = mapping(statefulset.status_in(statefulset.pod(self._pod)), "state")
+        runs = "running" in state and self._pod not in pods_without_data(statefulset)
+        return plan_replacement(str(statefulset), self._pod, self._ask_all(), runs=runs)
+
+    def _start_learner(self, plan: ReplacementPlan) -> None:
         helper, control = self._volumes.hosts[plan.others[0]], self._volumes.control
         helper.call(renew_member, self._login, plan.old_id, plan.peer_urls, plan.member)
         try:
@@ -120,12 +132,18 @@ class Replacement:
         finally:
             self._template.revert()
         control.start(self._pod)
+
+    def _promote(self, plan: ReplacementPlan) -> None:
+        helper, control = self._volumes.hosts[plan.others[0]], self._volumes.control
         try:
             helper.call(promote_member, self._login, plan.peer_urls, plan.member)
         except errors.MembershipStuck as problem:
             if logged := control.last_error(self._pod):
                 add_last_error(problem, logged)
-            problem.next_step = "the other members still serve. Correct the cause, then run the same command again"
+            problem.next_step = (
+                "the other members still serve. Run the same command again: it goes on waiting if the member is still copying, "
+                "which takes minutes for a large store"
+            )
             raise
 
     def _ask_all(self) -> dict[str, PodMember]:
@@ -135,12 +153,16 @@ class Replacement:
         return [name for name, member in self._ask_all().items() if not member.state.serves]
 
 
-def plan_replacement(statefulset: str, pod: str, members: Mapping[str, PodMember]) -> ReplacementPlan:
-    """The plan for the `members` of all pods. Raises `JOIN_REFUSED`. Pure."""
+def plan_replacement(
+    statefulset: str, pod: str, members: Mapping[str, PodMember], *, runs: bool = False
+) -> ReplacementPlan:
+    """The plan for the `members` of all pods. `runs`: etcd runs in `pod`, without an error. Raises `JOIN_REFUSED`. Pure."""
     own = members[pod].state
     others = {name: member.state for name, member in members.items() if name != pod}
     _require_one_cluster(pod, own, others)
     listed = next(iter(others.values())).lists
+    if not listed:
+        raise _refusal(pod, "etcd has not given the list of its members", "if etcd needs a password, add --user NAME")
     old = next((one for one in listed if set(one.peer_urls) & set(own.peer_urls)), None)
     remaining = [one for one in listed if one is not old]
     if {one.id for one in remaining} != {other.id for other in others.values()}:
@@ -160,6 +182,7 @@ def plan_replacement(statefulset: str, pod: str, members: Mapping[str, PodMember
         old_id=old.id if old is not None else None,
         others=tuple(others),
         serves=own.serves,
+        is_copying=runs and old is not None and old.is_learner,
     )
 
 

@@ -38,6 +38,8 @@ def replace_member(
 def _plan_text(plan: ReplacementPlan) -> str:
     if plan.serves:
         return paragraph(f"{plan.pod} serves again. {plan.statefulset} gets its template and its updateStrategy back.")
+    if plan.is_copying:
+        return paragraph(f"{plan.pod} is copying the data. It gets its vote when it has all, and no pod is deleted.")
     rows = (
         ("Replaces", f"the member {plan.member}, which copies the data of {', '.join(plan.others)}"),
         ("Deletes", f"the pod {plan.pod}, with what is in its emptyDir or its container"),
