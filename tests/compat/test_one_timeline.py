@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import os
 import random
 import re
 import shlex
@@ -18,6 +19,7 @@ import pytest
 
 from backstay.cli.commands.console.site import made_site
 from backstay.cli.output.reporter import Reporting
+from backstay.crypto.key_slots import identity_of
 from backstay.etcd import Client, ConnectionOptions
 from backstay.kube.objects import Settings
 from backstay.resolve.connection_options import resolve
@@ -286,12 +288,15 @@ def test_a_newer_backup_in_a_plain_copy_is_named(story: Story) -> None:
 
 def test_a_newer_copy_without_its_key_is_not_passed_over(story: Story) -> None:
     story.set_up()
+    identity, safe = identity_of(os.urandom(32)), story.hosts.key.parent
+    (safe / "only-near.key").write_text(identity.secret)
+    story.hosts.must("recipient", "add", "near", "audit", identity.public, "--root-key", safe / "recovery-near.txt")
     with story.without("near"):
         work_and_delete(story, "")
-    kit = ("-i", story.hosts.key.parent / "recovery-near.txt")
-    said = story.hosts.type("restore", "--to", "a.db", *kit)
+    key = ("-i", safe / "only-near.key")
+    said = story.hosts.type("restore", "--to", "a.db", *key)
     assert said.status == 3 and "far has a newer state" in said.err
-    said = story.hosts.type("kube", "restore", "-n", "shop", "--yes", *kit)
+    said = story.hosts.type("kube", "restore", "-n", "shop", "--yes", *key)
     assert said.status == 7 and story.value("menu") is None, said
 
 
