@@ -1,4 +1,4 @@
-"""A real kubeadm node that 0.8.0 has set up: the upgrade, the archive, a reboot, and deletions that only the timer sees."""
+"""A real kubeadm node that 0.9.0 has set up: the upgrade, the archive, a reboot, and deletions that only the timer sees."""
 
 from __future__ import annotations
 
@@ -8,11 +8,10 @@ import re
 import pytest
 
 import backstay
-from tests.support.kubernetes.real_cluster import ROOT, Boot, Host, Scenario
+from tests.support.kubernetes.real_cluster import Boot, Host, Scenario
 
 README = "README.md"
 GUIDE = "docs/guide/upgrade.md"
-ARCHIVE_GUIDE = "docs/guide/any-moment.md"
 JOBS = "docs/guide/common-jobs.md"
 CONFIGURATION = "/etc/backstay/backstay.toml"
 MAILS = "/var/lib/backstay/mails"
@@ -34,7 +33,8 @@ def test_an_upgraded_host_keeps_every_change_across_a_reboot_and_brings_deleted_
     upgrade(host)
     assert backstay.__version__ in host.check("backstay version")
     assert old_backups < list_backups(host)
-    turn_archive_on(host)
+    wait_for_timer(host)
+    assert "Changes are saved" in host.type(README, "sudo backstay status").out
     backups = list_backups(host)
 
     before_reboot = change_secret(host, "before the reboot")
@@ -84,7 +84,7 @@ def create_other_objects(host: Host) -> None:
 
 def set_up_with_last_release(host: Host) -> None:
     """README's set-up, whose secret keys then leave the host. The next backup is half a day away."""
-    host.check("dpkg --purge backstay; dpkg --install released/backstay_0.8.0_amd64.deb; mkdir -p /mnt/nas")
+    host.check("dpkg --purge backstay; dpkg --install released/backstay_0.9.0_amd64.deb; mkdir -p /mnt/nas")
     options = f"--schedule $(date -d '12 hours' +%H:00) --keep-daily 7 {CONFIGURATION}"
     host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", options)
     host.mail_alerts(CONFIGURATION)
@@ -98,15 +98,8 @@ def upgrade(host: Host) -> None:
     host.type("docs/guide/install.md", f"sudo apt install ./backstay_{backstay.__version__}_amd64.deb", "--yes")
     host.check("systemctl is-active backstay-etcd.timer")
     host.until(NO_RUN)
+    host.type(GUIDE, "sudo backstay deploy systemd --start")
     host.type(GUIDE, "sudo backstay run --test")
-
-
-def turn_archive_on(host: Host) -> None:
-    (setting,) = re.findall(r"^keep_changes = .*", (ROOT / ARCHIVE_GUIDE).read_text(), re.MULTILINE)
-    host.check(f"sed -i '/^.clusters.etcd.$/a {setting}' {CONFIGURATION}")
-    host.type(README, "sudo backstay deploy systemd --start")
-    wait_for_timer(host)
-    assert "Changes are saved" in host.type(README, "sudo backstay status").out
 
 
 def change_secret(host: Host, word: str) -> str:

@@ -20,8 +20,8 @@ from tools.release.packages import make_tree, write_deb
 
 SOURCES = tuple(ROOT / name for name in ("src", "deploy", "requirements/base.lock", "tools/image", "tools/release"))
 """The packages are built again when a file in one of these changes."""
-RELEASED = "96b878ad"
-"""The commit of 0.8.0, from which a test upgrades."""
+RELEASED = "0191edaa"
+"""The commit of 0.9.0, from which a test upgrades."""
 _BUILD_RELEASED = """\
 import sys
 from pathlib import Path

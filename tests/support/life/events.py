@@ -109,17 +109,15 @@ def defragment(life: Installation) -> None:
 
 
 def upgrade(life: Installation) -> None:
-    """The steps of docs/guide/upgrade.md, after which the timer keeps the changes."""
+    """The steps of docs/guide/upgrade.md."""
     life.source = "/opt/tested"
     life.user.checks_footprint = True
     for machine in life.cluster.members:
         machine.install_backstay(life.source)
     life.control_archives("restart")
+    life.deploy()
     for machine in life.cluster.members:
         life.user.type("sudo backstay run --test", machine)
-    if not life.setup.has_archive:
-        life.user.add_setting('keep_changes = "7d"')
-    life.deploy()
 
 
 def reboot(life: Installation) -> None:

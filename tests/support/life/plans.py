@@ -69,7 +69,7 @@ class Setup:
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """The `seed` decides what the events leave to chance. A life with an upgrade begins with 0.8.0."""
+    """The `seed` decides what the events leave to chance. A life with an upgrade begins with 0.9.0."""
 
     seed: int = 0
     setup: Setup

@@ -23,8 +23,8 @@ from tests.support.life.site import Site
 from tests.support.life.user import require
 from tests.support.samples.released_program import ROOT, source_of
 
-UPGRADED_FROM = "96b878ad"
-"""The commit of 0.8.0."""
+UPGRADED_FROM = "0191edaa"
+"""The commit of 0.9.0."""
 _TODAY = ROOT / "src"
 
 
