@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from backstay.library import Backup as Backup
     from backstay.library import open_source as open_source
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 __all__ = ["Backup", "__version__", "connect", "connect_async", "open_source"]
 
 
