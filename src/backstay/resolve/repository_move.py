@@ -52,8 +52,10 @@ def plan_move(named: Named | None, target: str) -> Move:
         raise errors.USAGE.error(f"backstay cannot edit `{file}`", why=str(problem), next_step=_BY_HAND) from problem
     parsed = read(text.encode())
     if parsed.mistakes:
-        why = parsed.mistakes[0].problem
-        raise errors.USAGE.error(f"{named.entry.name} cannot move there", why=why, next_step=_BY_HAND)
+        mistake = parsed.mistakes[0]
+        raise errors.USAGE.error(
+            f"{named.entry.name} cannot move there", why=mistake.problem, next_step=mistake.suggestion
+        )
     return Move(name=named.entry.name, location=location, file=file, text=text, configuration=parsed.require(str(file)))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -13,7 +14,7 @@ from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
 from backstay.cli.output.copies import warn_of_failures
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.line_wrap import fitted, paragraph
 from backstay.cli.output.tables import bullets, pairs
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
@@ -65,7 +66,9 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
         return warn_of_failures(copies, call.reporting, "would keep the old keys")
     if not plan.is_stored:
         away = "".join(f"\n{name} does not answer, and keeps the old keys for now." for name in copies.failures)
-        call.confirm(f"{_plan_text(plan)}\n{away}\nReplace these keys?")
+        with fitted(sys.stderr, call.environment):
+            question = f"{_plan_text(plan)}\n{away}\nReplace these keys?"
+        call.confirm(question)
     with call.progress() as progress:
         results = replace_in_all(copies, plan, kits, progress)
     remains = list(_remains(plan, results, call))
