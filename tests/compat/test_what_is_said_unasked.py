@@ -514,6 +514,18 @@ def test_a_disk_of_another_host_is_unknown_and_its_recorded_trouble_is_shown(sto
     assert hosts.type("status", host="laptop").status == 3
 
 
+def test_a_host_that_backs_up_by_hand_is_told_that_its_other_directory_has_no_backup(
+    hosts: TimerHosts, etcd: EtcdProcess
+) -> None:
+    files = hosts.root / "files"
+    files.mkdir()
+    targets = ("--to", f"near={hosts.root / 'near'}", "--to", f"files={files}")
+    hosts.must("config", "init", "--endpoints", etcd.endpoint, *targets)
+    hosts.must("backup", "near")
+    said = hosts.type("status")
+    assert (said.status, "not on this machine" in said.out) == (3, False), said.out
+
+
 def test_the_first_backups_of_three_hosts_raise_no_suspicion(hosts: TimerHosts, etcd: EtcdProcess) -> None:
     Story(hosts, etcd, THREE)
     said = hosts.type("list")

@@ -142,17 +142,19 @@ def cluster_status(
     if unstarted or is_timer_removed:
         next_start = None
     is_running = not is_own_run and journal.is_running
+    reports = read_reports(wiring.access.state_directory, cluster.name)
+    has_backed_up = has_run or bool(reports)  # a backup by hand leaves only its report
     host = HostState(
         problems=(*unstarted, *problems_of_host(cluster, wiring.access.state_directory, memory, is_running=is_running)),
         lacking=tuple(_lacking(copies)),
-        reports=read_reports(wiring.access.state_directory, cluster.name),
+        reports=reports,
         is_running=is_running,
         differences=read_differences(wiring.access.state_directory),
         kept_changes={} if is_timer_removed else kept_changes(cluster, wiring.access.state_directory),
         etcd=_etcd_health(cluster, wiring.access.state_directory),
         accepted_codes=cluster.accept_warnings,
         configured=_time_of_configuration(wiring.access),
-        is_observer=not (is_own_run or has_run or unstarted or has_timer(cluster, wiring.access)),
+        is_observer=not (is_own_run or has_backed_up or unstarted or has_timer(cluster, wiring.access)),
     )
     status = judge(cluster.name, promise, statuses, now, next_start, host)
     receivers = list(_receivers(wiring.access))
