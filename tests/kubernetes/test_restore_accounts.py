@@ -217,12 +217,12 @@ class Case:
                 self.target.cluster.remove(name_of(entry))
             else:
                 words += ["--overwrite", f"{entry['resource']}/{entry['name']}"]
-        self._checked = self.target.cluster.settled_state()
+        before = self._checked = self.target.cluster.settled_state()
         self._back_up()
         forgets_state = chance.random() < 0.3 and "--overwrite" not in words  # then the command must ask
         _, said, plan = self._restore([*words, *(reminder[1].split() if reminder and not forgets_state else ())])
         for name in (name_of(entry) for entry in conflicts if entry["resource"] != CLAIMS):
-            assert self._is_back(name, self._checked), (name, said)
+            assert self._is_back(name, self._checked) or self._keeps_new_address(name, before, said), (name, said)
 
     def _follow_command(self, command: str) -> None:
         words = shlex.split(command)
@@ -255,7 +255,7 @@ class Case:
         entries = {name_of(entry): entry for entry in plan["objects"]}
         assert len(entries) == len(plan["objects"]), "an object has two outcomes"
         assert not (unplanned := list(self._unplanned(before, after, plan))), f"{unplanned}\n{shown}"
-        assert not (unnamed := list(self._unnamed(words, after, entries, said))), f"{unnamed}\n{shown}"
+        assert not (unnamed := list(self._unnamed(words, before, after, entries, said))), f"{unnamed}\n{shown}"
         assert not (untrue := list(self._untrue(words, before, after, entries))), f"{untrue}\n{shown}"
         assert not (lacking := list(self._lacking(after, entries, said))), f"{lacking}\n{shown}"
         for name in (name for name in after.keys() - before.keys() if name not in self._selected(words)):
@@ -294,10 +294,12 @@ class Case:
             if old != new and not is_planned(name):
                 yield name
 
-    def _unnamed(self, words: list[str], after: State, entries: dict[Name, Json], said: Said) -> Iterator[Name]:
+    def _unnamed(
+        self, words: list[str], before: State, after: State, entries: dict[Name, Json], said: Said
+    ) -> Iterator[Name]:
         """The selected objects that are not back, unless both the plan and the report say so, and why."""
         for name in self._selected(words):
-            if self._is_back(name, after):
+            if self._is_back(name, after) or self._keeps_new_address(name, before, said):
                 continue
             entry = entries.get(name, {})
             is_planned = entry.get("leftOut") or entry.get("problem") or entry.get("action") == "conflict"
@@ -380,6 +382,13 @@ class Case:
             old.get(part) == new.get(part) for part in ("data", "imagePullSecrets")
         )
         return is_same and is_default(old) == is_default(new)
+
+    def _keeps_new_address(self, name: Name, before: State, said: Said) -> bool:
+        """Whether it is a Service that somebody has created again, and the report names its old and its present address."""
+        if name[0] != "services" or name not in before:
+            return False
+        old, new, present = (state[name]["spec"]["clusterIP"] for state in (self._original, before, self._checked))
+        return new == present and f"clusterIP {old} -> {new}" in said.out
 
     def _data_of(self, state: State, name: Name) -> str | None:
         read = {CLAIMS: self._storage.of_claim, SNAPSHOTS: self._storage.of_snapshot}.get(name[0])
