@@ -20,6 +20,7 @@ from backstay.cli.app import run
 from backstay.cli.context import Call
 from backstay.crypto.key_slots import identity_of
 from backstay.crypto.recipients import read_recipients
+from backstay.kube.history.losses import NEAR_WRITES
 from backstay.runtime import machine
 from tests.support.commands.keyboard import Keyboard
 from tests.support.etcd.etcd_process import EtcdProcess
@@ -282,6 +283,24 @@ def test_one_command_restores_the_rest_of_the_accident_in_every_scope(source: st
     day.compact()
     assert day.run(f"{rest['remedy']} -y")["stillMissing"] is None
     assert day.server.find("configmap", "ledger", "pay") and day.server.find("priorityclass", "high")
+
+
+@pytest.mark.parametrize("is_emptied_first", [False, True])
+def test_a_namespace_that_is_slowly_deleted_neither_joins_nor_hides_the_accident(
+    day: Day, is_emptied_first: bool
+) -> None:
+    put_all(day.etcd, made("Namespace", "pay", metadata={"deletionTimestamp": "2024-01-01T00:00:00Z"}))
+    day.run("backup near")
+    if is_emptied_first:
+        day.delete(LEDGER, PAY, HIGH, SETTINGS)
+    else:
+        day.delete(HIGH, SETTINGS)
+        put_all(day.etcd, *[DNS] * (NEAR_WRITES + 1))
+        day.delete(LEDGER, PAY)
+    rest = day.restore()["stillMissing"]
+    assert [each["name"] for each in rest["objects"]] == ["high"]
+    day.run(f"{rest['remedy']} -y")
+    assert day.server.find("priorityclass", "high")
 
 
 ON_TERMINAL = ["kube", "restore", "near", "-n", "shop", "--wait", "0s"]

@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import datetime
+from itertools import tee
 from typing import NamedTuple
 
 from backstay.kube.compare import Change
@@ -245,9 +246,26 @@ def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
 
 
 def deletions_around(accident: Accident, everywhere: Iterable[Loss]) -> list[Loss]:
-    """All deletions of the accidents that overlap `accident`. `everywhere` has the losses of the whole cluster, newest first."""
+    """All deletions of the accidents that overlap `accident`. `everywhere` has the losses of the whole cluster, newest first.
+
+    Kubernetes may empty a deleted namespace or definition at any later time. So its objects count only if it counts itself.
+    """
+    first_pass, second_pass = tee((loss, _ending_containers(loss)) for loss in everywhere)
+    direct = _overlapping(accident, (loss for loss, containers in first_pass if not containers))
+    deleted = {Reference.to(loss.object.identity) for loss in direct}
+    if not any(reference.kind in CONTAINERS for reference in deleted):
+        return direct
+    whole = _overlapping(accident, (loss for loss, containers in second_pass if not containers or containers & deleted))
+    return list({(loss.revision, loss.object.key): loss for loss in (*whole, *direct)}.values())
+
+
+def _ending_containers(loss: Loss) -> set[Reference]:
+    return loss.losses.ending_containers(loss) if loss.losses.includes(loss.object) else set()
+
+
+def _overlapping(accident: Accident, losses: Iterable[Loss]) -> list[Loss]:
     found: list[Loss] = []
-    for other in accidents(everywhere):
+    for other in accidents(losses):
         if other.first.revision <= accident.last.revision and other.last.revision >= accident.first.revision:
             found += other.deletions.values()
         if other.first.revision <= accident.first.revision:

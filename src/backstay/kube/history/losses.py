@@ -378,13 +378,18 @@ class Losses:
         """The owners, the namespace and the definition of a lost object whose own deletion had begun before."""
         identity, json = loss.object.identity, loss.object.json or {}
         then = self._at(loss.revision)
-        containers = (reference for reference in needs(identity, json) if reference.kind in CONTAINERS)
-        return {reference for reference in containers if is_terminating(_json(then, reference))} | {
+        return self.ending_containers(loss) | {
             reference
             for reference in deleted_with(identity, json)
             if _is_scoped_right(then, reference)
             and ((owner := look_up(then, reference)) is None or is_terminating(owner.json))
         }
+
+    def ending_containers(self, loss: Loss) -> set[Reference]:
+        """The namespace and the definition of a lost object, as far as they were already being deleted."""
+        needed = needs(loss.object.identity, loss.object.json or {})
+        containers = (reference for reference in needed if reference.kind in CONTAINERS)
+        return {reference for reference in containers if is_terminating(_json(self._at(loss.revision), reference))}
 
     def needs(self, loss: Loss) -> set[Reference]:
         """The objects that a restore of the lost one would add if they are missing, and those that these need."""
