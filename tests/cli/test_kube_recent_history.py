@@ -303,6 +303,25 @@ def test_a_namespace_that_is_slowly_deleted_neither_joins_nor_hides_the_accident
     assert day.server.find("priorityclass", "high")
 
 
+@pytest.mark.parametrize("has_its_beginning", [True, False])
+def test_a_namespace_that_is_slowly_deleted_hides_no_accident_from_a_restore_of_everything(
+    day: Day, has_its_beginning: bool
+) -> None:
+    quiet_time = [DNS] * (NEAR_WRITES + 1)
+    put_all(day.etcd, made("Namespace", "pay", metadata={"deletionTimestamp": "2024-01-01T00:00:00Z"}))
+    source = "near" if has_its_beginning else "files"
+    if not has_its_beginning:
+        day.compact()
+        day.run("snapshot save files/night.db --replace")
+    put_all(day.etcd, *quiet_time, later := made("ConfigMap", "later"), *quiet_time)
+    day.delete(later)
+    put_all(day.etcd, *quiet_time)
+    day.delete(LEDGER, PAY)
+    (warning,) = (said for said in day.restore(source)["warnings"] if "later" in said)
+    day.run(f"{command_in(warning)} -y")
+    assert day.server.find("configmap", "later", "shop")
+
+
 ON_TERMINAL = ["kube", "restore", "near", "-n", "shop", "--wait", "0s"]
 
 

@@ -9,7 +9,7 @@ So an accident reaches back from its last loss:
 * while an object that the user has named is missing.
 
 It has only the last edit of each object. If Helm has caused it, it begins with the creation of Helm's record, and does not
-reach into the upgrade before.
+reach into the upgrade before. While a namespace is Terminating, another accident can happen. The last such one is kept apart.
 """
 
 from __future__ import annotations
@@ -71,6 +71,9 @@ class Accident:
         """The last deletion of each object whose content people decide, by its key."""
         self.versions: dict[bytes, Loss] = {}
         """The earliest edit or deletion of each object, by its key."""
+        self.other: Accident | None = None
+        """The last accident that it has reached past. One is enough to warn, and each keeps its source open."""
+        self._is_other_whole = False
         self._releases: set[HelmRelease | None] = set()
         self._upgrading = release_of(last.object.json) if revision_of(last.object.json) else None
         """The release whose records may have changed within this accident."""
@@ -121,7 +124,8 @@ class Accident:
     def newer_versions(self) -> list[Loss]:
         """The deletions of objects that were created or changed after the accident began. The state before it lacks these."""
         first = self.first
-        written = [loss for loss in self.deletions.values() if loss.object.mod_revision > first.revision]
+        deletions = {**(self.other.deletions if self.other else {}), **self.deletions}
+        written = [loss for loss in deletions.values() if loss.object.mod_revision > first.revision]
         if not written:
             return []
         before = self.state_before
@@ -170,7 +174,21 @@ class Accident:
         is_related = loss.change is Change.DELETED and (is_cause or goes_along)
         if is_related or ((is_near or not self._has_named) and loss.losses.includes(loss.object)):
             self._add(loss)
+        else:
+            self._reach_past(loss)
         return True
+
+    def _reach_past(self, loss: Loss) -> None:
+        """Give `other` a deletion that has nothing to do with this accident."""
+        losses = loss.losses
+        if self._is_other_whole or loss.change is not Change.DELETED or not losses.includes(loss.object):
+            return
+        if not losses.is_authored(loss.object) or losses.ending_containers(loss) & self._causes:
+            return
+        if self.other is None:
+            self.other = Accident(loss)
+        else:
+            self._is_other_whole = not self.other.reach_back(loss)
 
     def _is_other_edit(self, loss: Loss) -> bool:
         """Whether it is an earlier edit of the same object, or the end of an earlier upgrade by Helm."""
@@ -241,8 +259,11 @@ def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
             accident = None
         if accident is None and loss.change is not Change.CREATED and loss.losses.includes(loss.object):
             accident = Accident(loss)
-    if accident is not None:
+    while accident is not None:
         yield accident
+        # The history may lack the beginning of a deletion. Then the search for it has reached past an earlier accident.
+        other = accident.other
+        accident = other if other is not None and other.last.revision < accident.first.revision else None
 
 
 def deletions_around(accident: Accident, everywhere: Iterable[Loss]) -> list[Loss]:
