@@ -316,10 +316,11 @@ def test_a_rollback_brings_back_the_hold_that_its_recovery_has_released(
         assert host.run("backup", "near") == 3
         host.json("recover", "--yes", "--from", old, "--cluster-name", plane.name)
         assert host.json("hold", "list", "near") == []
+        recovered = host.json("list", "near")[-1]["id"]
         host.json("recover", "--rollback", "--yes", "--cluster-name", plane.name)
         plane.wait_ready()
         assert host.run("backup", "near") == 3
-        assert [hold["points"][0] for hold in host.json("hold", "list", "near")] == [good]
+        assert [hold["points"] for hold in host.json("hold", "list", "near")] == [[recovered, good]]
 
 
 @pytest.mark.integration
