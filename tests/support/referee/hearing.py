@@ -69,13 +69,14 @@ class Referee:
         if runs_timer:
             self._stage.run_timer()
         self.heard = self.new_alerts()
-        for host in truth.hosts if hosts is None else hosts:
+        asked = list(truth.hosts if hosts is None else hosts)
+        for host in asked:
             self.heard += [self._ask(speaker, host) for speaker in speakers]
         tried: set[tuple[str, str]] = set()
         for said in self.heard:
             self.judge(said, truth)
-            if said.host in (truth.hosts if hosts is None else hosts):
-                self._try_advice(said, tried)
+            if said.host in asked:
+                self._try_advice(said, [*asked, *(truth.serving or ())], tried)
         return self.heard
 
     def new_alerts(self) -> list[Statement]:
@@ -114,15 +115,16 @@ class Referee:
         about = "" if "--hosts" in line else host
         return Statement(speaker=speaker, host=about, time=self._stage.now(), text=text, line=line)
 
-    def _try_advice(self, said: Statement, tried: set[tuple[str, str]]) -> None:
-        """A command that changes something shows only its plan."""
+    def _try_advice(self, said: Statement, hosts: Sequence[str], tried: set[tuple[str, str]]) -> None:
+        """A command that changes something shows only its plan. Advice may send the reader to another of the `hosts`."""
         for line in printed_commands(said.text):
             if said.speaker is Speaker.DOCTOR and _is_doctor(line):
                 self._report(f"{said}: `{line}` leads to the same screen", said.text)
-            if _is_doctor(line) or (said.host, line) in tried:  # `doctor` is asked anyway, and with the story's options
+            host = _named_host(said.text, line, hosts) or said.host
+            if _is_doctor(line) or (host, line) in tried:  # `doctor` is asked anyway, and with the story's options
                 continue
-            tried.add((said.host, line))
-            screen = self._stage.type(said.host, as_trial(line))
+            tried.add((host, line))
+            screen = self._stage.type(host, as_trial(line))
             if refusal := refusal_in(screen, (*QUESTIONS, *self._stage.excused)):
                 self._report(f"{said}: `{line}` refuses: {refusal}", f"{said.text}\n\n{screen}")
             elif said.line:
@@ -142,6 +144,12 @@ def page_text(page: str) -> str:
     text = html.unescape(re.sub(r"<[^>]+>", "", re.sub(r"</(p|h\d|div|tr|li)>", "\n", body)))
     is_green = "good" in tones and tones <= {"good", "unsure"}
     return f"{ALL_GOOD}\n{text}" if is_green else text
+
+
+def _named_host(text: str, line: str, hosts: Sequence[str]) -> str:
+    """The one of `hosts` on which `text` says to type `line`; empty if it names none. A writer's name may have a suffix."""
+    words = " ".join(text.split())
+    return next((host for host in hosts if re.search(rf"{re.escape(line)}` on {re.escape(host)}\b", words)), "")
 
 
 def _is_doctor(line: str) -> bool:
