@@ -39,7 +39,7 @@ from backstay.host.logs import message_of, parse_log
 from backstay.recover.bootstrap.survivors import NO_LOG
 from backstay.runtime.clock import SystemClock
 from backstay.text.values import ClusterId, MemberId
-from tests.support.incidents.doctor_triggers import FORBIDDEN, TRIGGERS
+from tests.support.incidents.doctor_triggers import FORBIDDEN, TRIGGERS, own_files
 from tests.support.incidents.vital_signs import gained, lives, logged, watched
 from tests.unit.doctor.healthy import API_SERVER, FACTS, INSTALLATION, NOW, URL, api_server, facts, live, log_of, peer
 
@@ -159,6 +159,12 @@ def test_a_member_that_the_others_do_not_list_is_marked() -> None:
     stored = StoredFacts(Path("/var/lib/etcd"), None, log=replace(NO_LOG, owner=owner))
     removed = replace(DOWN, stored=stored, peers=(peer("cp3", "https://10.0.0.3:2379", True, True, ids=(3, 4)),))
     assert texts(removed, Row.PEERS) == ["! cp3 lists only cp3, cp4"]
+
+
+def test_an_empty_database_file_is_no_empty_store_while_the_wal_has_more() -> None:
+    lagging, empty = (replace(DOWN, stored=own_files(revision=1, last=last)) for last in (5, 0))
+    assert texts(lagging, Row.DATABASE)[0].startswith("! no key in its file, but 5 later records in the WAL")
+    assert texts(empty, Row.DATABASE)[0].split(";")[0] == "! no key"
 
 
 def test_a_crash_without_a_line_is_shown_by_its_signal() -> None:

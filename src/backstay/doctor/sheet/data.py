@@ -13,6 +13,7 @@ from backstay.errors.findings import Severity
 from backstay.errors.unknown import Unknown, known
 from backstay.host import DiskSpace
 from backstay.host.discovery import InstallationKind
+from backstay.text.plural import counted
 from backstay.text.times import day_text, moment_text
 from backstay.text.values import size_text
 from backstay.verdict.state import FIRST_REVISION
@@ -95,14 +96,23 @@ def _what_is_left(facts: Facts) -> CellDraft:
 
 def _add_files(draft: CellDraft, stored: StoredFacts) -> None:
     damage = [found for found in (*stored.findings, *stored.log_findings) if found.severity is Severity.ERROR]
-    if stored.revision is not None and stored.revision <= FIRST_REVISION:
-        draft.mark("no key" if stored.revision else "no database")
+    if stored.revision == 0:
+        draft.mark("no database")
+    elif stored.revision == FIRST_REVISION:
+        draft.mark(_without_keys(stored))
     elif stored.revision is not None:
         draft.add(f"revision {stored.revision}")
     elif stored.problem is not None:
         draft.add(quoted(stored.problem.why or stored.problem.what), is_unusual=stored.is_damaged)
     for found in damage[:1]:
         draft.mark(f"{found.code} in {found.subject}")
+
+
+def _without_keys(stored: StoredFacts) -> str:
+    """The file can lag behind the write-ahead log, so an empty file alone does not show an empty store."""
+    applied = stored.inspection.contents.consistent_index if stored.inspection is not None else None
+    later = stored.log.last.index - (applied or 0)
+    return f"no key in its file, but {counted(later, 'later record')} in the WAL" if later > 0 else "no key"
 
 
 def _settings(facts: Facts) -> CellDraft:
