@@ -230,7 +230,7 @@ def test_a_store_that_is_not_known_is_not_guessed(workstation: Workstation, newe
     assert not list(workstation.home.glob("default.etcd.*"))
 
 
-@pytest.mark.parametrize("moved_to", ["Z", "default.etcd"], ids=["old-data-aside", "new-data-in-place"])
+@pytest.mark.parametrize("moved_to", ["Z/member", "default.etcd/member"], ids=["old-data-aside", "new-data-in-place"])
 def test_a_killed_recovery_is_resumed_and_rolled_back_but_not_under_a_running_store(
     workstation: Workstation, moved_to: str, newest_peer: Peer
 ) -> None:

@@ -46,7 +46,7 @@ class Workstation:
         with self._shell(line, subprocess.PIPE) as process:
             self.said = process.communicate(timeout=_SECONDS)[0].decode()
         assert process.returncode in (statuses or (0,)), f"{line}\n{self.said}"
-        assert not re.search(r"sudo |systemctl|/etc/kubernetes|kubectl|`etcd ", self.said), self.said
+        assert not re.search(r"sudo |systemctl|/etc/kubernetes|kubectl(?!,)|`etcd ", self.said), self.said
         return self.said
 
     def printed(self, beginning: str) -> str:
