@@ -56,13 +56,12 @@ class InterruptedStore:
             self.calls += 1
             if self.calls == self._at and not self._after:
                 raise self._failure()
-            result = method(*arguments, **options)
-            if name == "get":
-                result = iter(list(result))
-                result = (chunk for chunk in list(result))
-            if self.calls == self._at and self._after:
-                raise self._failure()
-            return result
+            try:
+                result = method(*arguments, **options)
+                return (chunk for chunk in list(result)) if name == "get" else result
+            finally:  # "not found" is an answer too
+                if self.calls == self._at and self._after:
+                    raise self._failure()
 
         return call
 
