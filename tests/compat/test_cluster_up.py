@@ -24,6 +24,7 @@ from backstay.cluster.local.cluster_json import FILE_NAME, encode_cluster
 from backstay.cluster.local.members import Starter
 from backstay.cluster.local.processes import find_member
 from backstay.durable import LocalDisk
+from backstay.durable.temporary import hold_file
 from backstay.errors import BackstayError, ClusterNotReady
 from backstay.etcd import Client
 from backstay.etcd.peer_api import is_version_undecided
@@ -309,6 +310,15 @@ def test_an_interrupted_start_is_cleaned_up_or_goes_on(
     cluster("down", "--purge", "--yes")
     assert not directory.exists()
     assert all(find_member(whole, member) is None for member in whole.members)
+
+
+def test_a_purge_removes_the_file_that_a_killed_start_was_writing(cluster: Cluster, directory: Path) -> None:
+    cluster("up", "--etcd", peers.peer("3.7.3").etcd, "--members", 1)
+    leftover = hold_file(LocalDisk(), directory, 0o600, name="1.process.json")
+    os.close(leftover.descriptor)  # as the end of its process does
+    report = cluster("down", "--purge", "--yes")
+    assert str(leftover.path) in report["removed"]
+    assert not directory.exists()
 
 
 def test_a_process_that_took_the_id_of_a_member_is_never_signalled(cluster: Cluster, directory: Path) -> None:

@@ -76,6 +76,11 @@ def hold_directory(disk: Disk, parent: Path, mode: int, *, name: str = "") -> He
         os.close(descriptor)
 
 
+def find_leftovers(directory: Path) -> list[Path]:
+    """What killed processes left in `directory`."""
+    return [path for path, _ in _leftovers(directory)]
+
+
 def remove_leftovers(directory: Path) -> None:
     """Remove what killed processes left in `directory`; anything that cannot be removed stays."""
     for path, _ in _leftovers(directory):

@@ -17,6 +17,7 @@ from backstay.cluster.local.cluster_json import FILE_NAME, LocalCluster, Origin
 from backstay.cluster.local.processes import ProcessIdentity, find_member, has_ended, send
 from backstay.cluster.local.up import exclusive
 from backstay.durable import translated
+from backstay.durable.temporary import find_leftovers
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import wait_until
 from backstay.telemetry import Progress
@@ -65,6 +66,7 @@ def plan_down(cluster: LocalCluster, *, purge: bool) -> DownPlan:
     made = [cluster.data, cluster.pki]
     for member in cluster.members:
         made += [cluster.log(member), cluster.process_file(member), cluster.emptied_file(member)]
+    made += find_leftovers(cluster.directory)
     made.append(cluster.directory / FILE_NAME)  # last, so that an interrupted purge can be repeated
     known = {path.name for path in made}
     with translated(cluster.directory):
