@@ -102,6 +102,12 @@ STORIES = {
         near="absent",
         accidents=(Accident(kind="etcdutl-restore", victims=3, writes=2, timers_fire=True),),
     ),
+    "hosts-choose-while-a-copy-is-away": Case(
+        members=3,
+        types_hosts=True,
+        near="silent",
+        accidents=(Accident(kind="etcdutl-restore", victims=3, writes=2, timers_fire=True),),
+    ),
     "installed-second-etcd": Case(
         has_second_etcd=True, is_second_installed=True, near="absent", accidents=(Accident(kind="empty-disk"),)
     ),

@@ -164,9 +164,9 @@ class Planner:
             self._seen = with_sources(self._seen, self._hosts, self._request_for(names[0]), names, reads_values=True)
         return table.decide(self._seen.state, table.Request(gone=self._gone))
 
-    def _refusal(self, verdict: Verdict) -> BackstayError:
+    def _refusal(self, verdict: Verdict, *, is_named: bool = False) -> BackstayError:
         has_tried_key = any(source.host in self._with_secrets for source in _locked_in(verdict))
-        return self._refusals.of_verdict(verdict, self._seen, has_tried_key=has_tried_key)
+        return self._refusals.of_verdict(verdict, self._seen, has_tried_key=has_tried_key, is_named=is_named)
 
     def _ask(self, verdict: verdicts.Choose, ask: Ask) -> Source:
         """The source that a person chooses. Raises `SOURCE_UNCLEAR` if nobody does."""
@@ -208,7 +208,7 @@ class Planner:
             if isinstance(verdict, verdicts.Join):
                 return self._plan_joins(verdict)
             if not isinstance(verdict, verdicts.Bootstrap):
-                raise self._refusal(verdict)
+                raise self._refusal(verdict, is_named=True)
             wanted = own.options if state.member_on(own.host).serves else wanted
         return self._plan_bootstrap(places, wanted, is_named=True)
 
@@ -248,7 +248,7 @@ class Planner:
         state = replace(self._seen.state, sources=(*self._seen.state.sources, chosen))
         verdict = table.decide(state, table.Request(source=chosen, is_named=is_named, gone=self._gone))
         if not isinstance(verdict, verdicts.Bootstrap):
-            raise self._refusals.of_verdict(verdict, self._seen)
+            raise self._refusals.of_verdict(verdict, self._seen, is_named=is_named)
         source = PlannedSource(
             options=wanted if preview.adopts_log and not wanted.at else exact,
             row=preview.sources[0],

@@ -29,10 +29,16 @@ class Refusals:
     hosts: Hosts
     gone: tuple[str, ...]
 
-    def of_verdict(self, verdict: verdicts.Verdict, seen: Observation, *, has_tried_key: bool = False) -> BackstayError:
-        """The error that says why `recover` does nothing about this verdict."""
+    def of_verdict(
+        self, verdict: verdicts.Verdict, seen: Observation, *, has_tried_key: bool = False, is_named: bool = False
+    ) -> BackstayError:
+        """The error that says why `recover` does nothing about this verdict.
+
+        If the user has named the source, an unread storage changes nothing about the answer.
+        """
+        depends_on_storages = isinstance(verdict, verdicts.Healthy | verdicts.NoSource) and not is_named
         for host, found in seen.inventories.items():
-            if (storage := found.unread_storage) and isinstance(verdict, verdicts.Healthy | verdicts.NoSource):
+            if (storage := found.unread_storage) and depends_on_storages:
                 consequence = ETCD_SERVES if isinstance(verdict, verdicts.Healthy) else NO_OTHER_SOURCE
                 return storage._replace(name=f"{storage.name} on {host}").error(consequence)
         match verdict:
