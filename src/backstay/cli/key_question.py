@@ -28,7 +28,8 @@ _LOCAL_MODES = 3
 
 def ask_for_standard_input(options: Mapping[str, Any]) -> None:
     """Ask for a key that `options` expect on standard input, if that is a terminal, which would show it."""
-    identities, kits = options.get("identity"), options.get("root_key")
+    identities = options.get("identity")
+    kits = options.get("root_key")
     names = list(identities) if isinstance(identities, tuple) else []
     names += map(str, kits if isinstance(kits, tuple) else [kits])
     unread = {name for name in names if not isinstance(name, HeldKey)}

@@ -46,7 +46,8 @@ class NewConnection:
 
 def read_dropping_rule(port: int, source: str) -> str:
     """The rule against connections from the IP address `source`; empty if there is none, or if nft is missing or slow."""
-    nft, ip = shutil.which("nft"), shutil.which("ip")
+    nft = shutil.which("nft")
+    ip = shutil.which("ip")
     if nft is None or ip is None:
         return ""
     route = run_command([ip, "-oneline", "route", "get", source], variables=(), timeout=COMMAND_SECONDS).stdout
@@ -98,7 +99,8 @@ def _walk(
         elif verdict[1] == "return" and own is _Match.YES:
             return None
         elif verdict[1] == "return":
-            reached, decided = _Match.MAYBE, None
+            reached = _Match.MAYBE
+            decided = None
         else:
             decided = ""
         if decided is not None:

@@ -124,7 +124,8 @@ def _admit(
 
 
 def _inherit(call: RepositoryCall, copies: AllCopies, name: str, kit: KitFile) -> tuple[str, ...]:
-    location, access = copies.location_of(name), copies.access_to(name)
+    location = copies.location_of(name)
+    access = copies.access_to(name)
     released = inherit_backups(location, access, kit, call.clock, call.reporting, call.reporting.watch())
     for backup in released:
         call.reporting.note(f"a later backup continues {backup}, which can now expire")

@@ -151,7 +151,8 @@ def add(
 def _add(
     call: RepositoryCall, place: RepositoryPlace, kit: KitFile, recipient: TrustedRecipient, *, only_new: bool
 ) -> Outcome:
-    opened, label = place.repository, recipient.label
+    opened = place.repository
+    label = recipient.label
     is_repeated = recipient in opened.trust.recipients and not call.location  # for a copy that was away
     if not is_repeated and any(one.public == recipient.public or one.label == label for one in opened.trust.recipients):
         raise errors.USAGE.error(
@@ -162,14 +163,16 @@ def _add(
             ),
         )
     plan = plan_rewrap(opened, () if only_new else (recipient,), remove_stale=False)
-    count, failed = len(plan.missing), 0
+    count = len(plan.missing)
+    failed = 0
     if not call.dry_run:
         require_answer(recipient, opened.services, os.urandom)
         # Write the new recipient's slots before the trust document, so that every recipient in this document can read all
         # backups. If the trust document cannot be written, the extra slots are harmless.
         with call.progress() as progress:
             done = rewrap(opened, plan, progress)
-        count, failed = done.added, len(done.failures)
+        count = done.added
+        failed = len(done.failures)
         if done.failures and not count:
             raise done.failures[0][1]
         if not is_repeated:
@@ -241,8 +244,9 @@ def _named(repository: Repository, label: str, *, or_removed: bool) -> list[Trus
     if len(found) > 1:
         raise _not_one_recipient(len(found), label, repository.store.location)
     staying = {recipient.id for recipient in present}
-    for trust in repository.trust_history if or_removed else ():
-        found += (one for one in trust.recipients if label in (one.label, one.id) and one.id not in staying)
+    if or_removed:
+        for trust in repository.trust_history:
+            found += (one for one in trust.recipients if label in (one.label, one.id) and one.id not in staying)
     return list(dict.fromkeys(found))
 
 
@@ -267,12 +271,14 @@ def _remove(
         raise
     ids = {recipient.id for recipient in gone}
     own = [name for name in slot_names(opened) if with_slots and object_names.slot_recipient(name) in ids]
-    removed, kept = len(own), 0
+    removed = len(own)
+    kept = 0
     if not call.dry_run:
         if rest != opened.trust.recipients:
             put_trust(opened, kit.keys.root, now=call.now(), recipients=rest)
         done = rewrap(opened, RewrapPlan(0, (), tuple(own)))
-        removed, kept = done.removed, len(done.kept)
+        removed = done.removed
+        kept = len(done.kept)
     word = "Would remove" if call.dry_run else "Removed"
     stay = f", {kept} kept, because they are locked or no other recipient has the key" if kept else ""
     return Outcome(
@@ -377,7 +383,8 @@ def rotate(call: RepositoryCall, *, root_key: tuple[Path, ...], writer_key: bool
     """
 
     def work(place: RepositoryPlace, kit: KitFile) -> Outcome:
-        opened, state = place.repository, place.state
+        opened = place.repository
+        state = place.state
         state.settle(opened)
         plan = plan_rotation(opened, state, os.urandom) if writer_key else None
         if not call.dry_run:

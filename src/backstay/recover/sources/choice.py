@@ -186,7 +186,8 @@ def choose(
     """
     reader, own = comparison.reader, comparison.member.files
     facts = reader.verify(reading).facts
-    state, local = reading.state.fingerprint, reading.local
+    state = reading.state.fingerprint
+    local = reading.local
     assert facts is not None and state.keys is not None
     usual = [one for one in reader.candidates if not one.is_last_resort]
 

@@ -159,8 +159,13 @@ class _Connector:
         is_recovery: bool,
         needs_volumes: bool,
     ) -> None:
-        self._is_recovery, self._needs_volumes = is_recovery, needs_volumes
-        self._target, self._set, self._job, self._caller, self._cleanup = target, statefulset, job, caller, cleanup
+        self._is_recovery = is_recovery
+        self._needs_volumes = needs_volumes
+        self._target = target
+        self._set = statefulset
+        self._job = job
+        self._caller = caller
+        self._cleanup = cleanup
         self._control = PodControl(statefulset, job.image, caller.clock)
         self._pods = {name: statefulset.pod(name) for name in statefulset.pod_names}
         self._states: dict[str, VolumeState] = {}

@@ -25,7 +25,8 @@ from backstay.runtime.wait import poll
 REPLACING = "backstay/replacing"
 """While a member is replaced, this annotation names its pod, and has what must be put back."""
 
-_FLAG, _VARIABLE = "initial-cluster-state", "ETCD_INITIAL_CLUSTER_STATE"
+_FLAG = "initial-cluster-state"
+_VARIABLE = "ETCD_INITIAL_CLUSTER_STATE"
 _FLAG_WITH_VALUE = re.compile(rf"""(-{_FLAG}[=\s\0]+["']?)(?:new|existing)\b""")
 _FIELDS = ("command", "args", "env")
 _ON_DELETE = {"type": "OnDelete", "rollingUpdate": None}

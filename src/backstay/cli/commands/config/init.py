@@ -474,7 +474,8 @@ def _as_data(setup: _Setup, *, is_written: bool) -> dict[str, Plain]:
 
 def _as_text(call: Call, setup: _Setup, following: Sequence[Command], undeletable: Sequence[str]) -> str:
     """The result for people: the files, the keys to move away, and the next commands."""
-    tier, repositories = setup.tier, setup.settings.repositories
+    tier = setup.tier
+    repositories = setup.settings.repositories
     changes = "" if tier.changes is None else f"; {describe_changes(tier.changes)}"
     effect = [("Backups", describe_schedule(tier, call.now())), ("Kept", describe_kept(tier) + changes)]
     if not (setup.settings.receivers or call.environment.get(VARIABLE)):
