@@ -20,6 +20,7 @@ from backstay.cli.app import run
 from backstay.cli.context import Call
 from backstay.crypto.key_slots import identity_of
 from backstay.crypto.recipients import read_recipients
+from backstay.formats import deletion_timestamp
 from backstay.kube.history.losses import NEAR_WRITES
 from backstay.runtime import machine
 from tests.support.commands.keyboard import Keyboard
@@ -645,3 +646,33 @@ def test_the_missing_time_of_a_copied_file_begins_when_it_was_saved(day: Day) ->
     day.delete(SETTINGS, TODAY, SHOP)
     day.compact()
     assert day.restore("files -n shop")["gap"]["since"].startswith("2020"), day.said
+
+
+def back_up_a_long_history(day: Day, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the only backup of the repository `far`. Its history counts as long, so a search first chooses the keys to read."""
+    monkeypatch.setattr("backstay.kube.history.losses._PARTS", (1, 2))
+    put_all(day.etcd, LEDGER, DNS, LEDGER)
+    day.run("init far --new-identity far.key --recovery-kit far.kit")
+    day.run("backup far")
+
+
+def test_a_stuck_deletion_is_found_in_a_long_history(day: Day, monkeypatch: pytest.MonkeyPatch) -> None:
+    with connect(day.etcd.endpoint) as client:
+        last_whole = client.put("compact_rev_key", "")
+    put_all(day.etcd, made("Secret", "made-today", metadata={"deletionTimestamp": "2024-01-01T00:00:00Z"}))
+    back_up_a_long_history(day, monkeypatch)
+    day.delete(TODAY)
+    day.compact()
+    assert day.run("kube restore far -n shop --dry-run")["revision"] == last_whole
+
+
+def test_the_plan_for_a_namespace_does_not_read_the_values_of_the_others_in_a_long_history(
+    day: Day, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    back_up_a_long_history(day, monkeypatch)
+    day.delete(TODAY)
+    day.compact()
+    with mock.patch.object(deletion_timestamp, "is_terminating", wraps=deletion_timestamp.is_terminating) as asked:
+        day.run("kube restore far -n shop --dry-run")
+    read = {call.args[0].key.decode() for call in asked.call_args_list}
+    assert key_of(SETTINGS) in read and not read & {key_of(LEDGER), key_of(DNS)}

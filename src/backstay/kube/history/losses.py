@@ -134,8 +134,9 @@ class Losses:
         namespaces = None if scope.namespace is None else [scope.namespace]
         self.seek = objects.seek(namespaces, self._may_concern)
         """Skips only keys for which `concerns` is false."""
-        self._seek_nearby = objects.seek(namespaces, _may_be_lost)
-        self._seek_anywhere = None if scope.with_other_keys else objects.seek(None, _may_be_lost)
+        in_all_namespaces = objects.seek(None, _may_be_lost)
+        self._seek_nearby = in_all_namespaces if namespaces is None else objects.seek(namespaces, _may_be_lost)
+        self._seek_anywhere = None if scope.with_other_keys else in_all_namespaces
         self._unfinished: dict[bytes, int] | None = None
         self._at = lru_cache(maxsize=1)(objects.at)
         self._context = ExportContext(
@@ -291,16 +292,23 @@ class Losses:
             return selection
         seek = selection.seek or (lambda key: key)
         keys = source.deleted_keys(Revision(first + 1), seek)
-        keys.update(key for key, written in self._unfinished_endings().items() if written > first and seek(key) == key)
+        unfinished = self._unfinished_endings(selection)
+        keys.update(key for key, written in unfinished.items() if written > first and seek(key) == key)
         return replace(selection, seek=seek_among(keys))
 
-    def _unfinished_endings(self) -> dict[bytes, int]:
-        """The keys that are Terminating at the end or belong to Helm, each with the revision of its last write."""
-        if self._unfinished is None:
-            items = self.objects.source.items(Selection(seek=self._seek_anywhere))
-            endings = (item for item in items if _is_helm_key(item.key) or self._is_terminating(item))
-            self._unfinished = {item.key: item.mod_revision for item in endings}
-        return self._unfinished
+    def _unfinished_endings(self, selection: Selection) -> dict[bytes, int]:
+        """The keys that are Terminating at the end or belong to Helm, each with the revision of its last write.
+
+        Finding them reads every value. So keys outside `selection` are included only if they were read before.
+        """
+        if self._unfinished is not None:
+            return self._unfinished
+        items = self.objects.source.items(selection)
+        endings = (item for item in items if _is_helm_key(item.key) or self._is_terminating(item))
+        found = {item.key: item.mod_revision for item in endings}
+        if selection.seek is self._seek_anywhere:
+            self._unfinished = found
+        return found
 
     def _between(self, selection: Selection, first: Revision, last: Revision) -> Iterator[Loss]:
         source, _ = self.objects.source, self.objects.resources
