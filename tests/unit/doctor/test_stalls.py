@@ -15,6 +15,7 @@ from backstay.doctor import checks
 from backstay.doctor.chain import Fault, Link, Role
 from backstay.doctor.diagnosis import diagnose_with
 from backstay.doctor.facts import Facts
+from backstay.doctor.probes.vitals import is_delayed
 from backstay.doctor.vitals.ailments import Cause, find_ailments
 from backstay.doctor.vitals.counters import Counters, Reading, period_until, reading_of
 from backstay.doctor.vitals.episodes import Course
@@ -293,3 +294,9 @@ def test_streamed_lists_are_heavy_only_if_they_are_slow(waiting: int) -> None:
     second = replace(second, observation=replace(second.observation, period=period))
     causes = [ailment.cause for ailment in find_ailments((first, second, third))]
     assert causes == ([Cause.REQUESTS] if waiting else [])
+
+
+@pytest.mark.parametrize(("last_read", "expected"), [(2.5, True), (0.4, False)])
+def test_a_stall_of_only_the_last_read_makes_doctor_watch_longer(last_read: float, expected: bool) -> None:
+    _, stalled, _ = watched(answers=(0.002,) * 28, reads=(*(0.008,) * 27, last_read))
+    assert is_delayed(stalled) is expected

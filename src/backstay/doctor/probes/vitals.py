@@ -117,7 +117,7 @@ def _is_suspect(members: Sequence[Vitals], facts: Facts) -> bool:
     """A glance can fall between two pauses, so any recent trace counts too."""
     recent = [replace(member, periods=tuple(member.last_hour)) for member in members]
     was_late = facts.live is not None and facts.live.was_late
-    delayed, ailments = [member.name for member in members if _is_delayed(member)], find_ailments(recent)
+    delayed, ailments = [member.name for member in members if is_delayed(member)], find_ailments(recent)
     _log.info("late answers: %s; delayed: %s; signs: %s", was_late, delayed, [one.evidence for one in ailments])
     return bool(was_late or delayed or ailments)
 
@@ -230,9 +230,11 @@ def _has_had_delays(member: Vitals) -> bool:
     return bool(reading.pending_writes or reading.open_requests or life.failed_requests) or any(signs)
 
 
-def _is_delayed(member: Vitals) -> bool:
-    """Whether much was slow during the glance. On a busy host, single requests and syncs always are."""
+def is_delayed(member: Vitals) -> bool:
+    """Whether a read has stalled during the glance, or much was slow. On a busy host, single requests and syncs always are."""
     seen = member.observation
+    if max(seen.reads, default=0) >= STALL_SECONDS:  # a pause that begins at the end may meet only the last read
+        return True
     if seen.period is not None and member.reading is not None:
         gain = seen.period.gain
         is_stuck = member.reading.pending_writes and not gain.syncs
