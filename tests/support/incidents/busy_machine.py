@@ -32,10 +32,14 @@ _PAUSE_SECONDS = 0.3
 _STALL_SECONDS = 0.6
 """doctor reports stalls of a second. A read that begins after the pause sees only the rest."""
 _SLOW_SECONDS = 0.1
+_MANY_SLOW, _SLOW_SHARE = 8, 0.05
+"""So many slow requests are a symptom, although the usual one is quick (docs/reference/health.md)."""
 
 
 def are_slow(seconds: Sequence[float]) -> bool:
     """Whether a client whose requests took so long has a reason to complain."""
+    if sum(each >= _SLOW_SECONDS for each in seconds) >= max(_MANY_SLOW, _SLOW_SHARE * len(seconds)):
+        return True
     return bool(seconds) and (max(seconds) >= _STALL_SECONDS or median(seconds) >= _SLOW_SECONDS)
 
 
