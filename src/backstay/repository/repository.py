@@ -373,7 +373,8 @@ def _read_trust(store: BlobStore, description: Description, documents: dict[str,
             next_step=advice(_RESTORE_OR_REPAIR),
         )
     history: list[Trust] = []
-    roots, previous = description.root, ""
+    roots = description.root
+    previous = ""
     for number in numbers:
         data = read_all(store, object_names.trust(number), limit_bytes=LARGEST_DOCUMENT)
         trust = decode_trust(data, number, description.repository, roots, previous)

@@ -125,7 +125,8 @@ def replace_in_all(copies: AllCopies, plan: ReplacementPlan, kits: Kits, progres
         _save(key)
 
     def work(place: RepositoryPlace) -> Replaced:
-        repository, kit = place.repository, plan.kits[place.name]
+        repository = place.repository
+        kit = plan.kits[place.name]
         repository.add_identities(identity for one in (kit, *kits.given) for identity in one.keys.identities)
         try:
             return replace_keys(repository, kit.keys.root, plan.of(repository), now=place.now, progress=progress)

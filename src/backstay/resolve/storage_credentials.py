@@ -14,7 +14,8 @@ from backstay.repository import object_names
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.saved_credentials import CREDENTIALS, for_storage, own_variable, own_variables
 
-SOURCE, TARGET = "source", "target"
+SOURCE = "source"
+TARGET = "target"
 """The names of the two sides of a copy in variables, such as AWS_ACCESS_KEY_ID_FOR_TARGET."""
 _FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
 _NEVER_HIDDEN = ("AWS_EC2_METADATA_DISABLED",)

@@ -117,7 +117,8 @@ def _is_suspect(members: Sequence[Vitals], facts: Facts) -> bool:
     """A glance can fall between two pauses, so any recent trace counts too."""
     recent = [replace(member, periods=tuple(member.last_hour)) for member in members]
     was_late = facts.live is not None and facts.live.was_late
-    delayed, ailments = [member.name for member in members if is_delayed(member)], find_ailments(recent)
+    delayed = [member.name for member in members if is_delayed(member)]
+    ailments = find_ailments(recent)
     _log.info("late answers: %s; delayed: %s; signs: %s", was_late, delayed, [one.evidence for one in ailments])
     return bool(was_late or delayed or ailments)
 

@@ -44,7 +44,8 @@ def joining(container: JsonObject) -> JsonObject | None:
     edited, count = _FLAG_WITH_VALUE.subn(r"\1existing", line)
     if count != line.count(_FLAG):
         return None
-    words, split = edited.split("\0"), len(container.get("command", ()))
+    words = edited.split("\0")
+    split = len(container.get("command", ()))
     parts = {"command": words[:split], "args": words[split:]}
     return container | {field: part for field, part in parts.items() if part}
 
@@ -58,7 +59,9 @@ class JoinTemplate:
     """The changes of the StatefulSet for the replacement of `pod`. Each can be repeated. They raise `COMPONENT_STUCK`."""
 
     def __init__(self, statefulset: StatefulSet, pod: str, clock: Clock) -> None:
-        self._set, self._pod, self._clock = statefulset, pod, clock
+        self._set = statefulset
+        self._pod = pod
+        self._clock = clock
         self._path = statefulset.path("statefulsets", statefulset.name, group="apps")
 
     def require_permissions(self) -> None:

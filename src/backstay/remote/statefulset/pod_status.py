@@ -56,7 +56,8 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
 def with_lost_data(rows: Sequence[HostDiagnosis], volumes: Volumes) -> list[HostDiagnosis]:
     """Name the pods whose data has ended with their predecessors, beside a majority that is ready."""
     statefulset = volumes.statefulset
-    lost, replaceable = pods_without_data(statefulset), pod_to_replace(statefulset)
+    lost = pods_without_data(statefulset)
+    replaceable = pod_to_replace(statefulset)
     ready = [row.host for row in rows if row.severity is not Severity.ERROR and row.host not in lost]
 
     def advised(row: HostDiagnosis) -> HostDiagnosis:

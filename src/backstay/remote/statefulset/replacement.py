@@ -92,7 +92,11 @@ class Replacement:
     """With `is_paused`, the user has paused whatever manages the StatefulSet."""
 
     def __init__(self, volumes: Volumes, pod: str, login: Login, clock: Clock, *, is_paused: bool) -> None:
-        self._volumes, self._pod, self._login, self._clock, self._is_paused = volumes, pod, login, clock, is_paused
+        self._volumes = volumes
+        self._pod = pod
+        self._login = login
+        self._clock = clock
+        self._is_paused = is_paused
         self._template = JoinTemplate(volumes.statefulset, pod, clock)
 
     def plan(self) -> ReplacementPlan:
@@ -124,7 +128,8 @@ class Replacement:
         return plan_replacement(str(statefulset), self._pod, self._ask_all(), runs=runs)
 
     def _start_learner(self, plan: ReplacementPlan) -> None:
-        helper, control = self._volumes.hosts[plan.others[0]], self._volumes.control
+        helper = self._volumes.hosts[plan.others[0]]
+        control = self._volumes.control
         helper.call(renew_member, self._login, plan.old_id, plan.peer_urls, plan.member)
         try:
             self._template.edit()
@@ -134,7 +139,8 @@ class Replacement:
         control.start(self._pod)
 
     def _promote(self, plan: ReplacementPlan) -> None:
-        helper, control = self._volumes.hosts[plan.others[0]], self._volumes.control
+        helper = self._volumes.hosts[plan.others[0]]
+        control = self._volumes.control
         try:
             helper.call(promote_member, self._login, plan.peer_urls, plan.member)
         except errors.MembershipStuck as problem:

@@ -88,7 +88,8 @@ def note_fresh_hashes(
     different = frozenset(one.member_id for one in comparisons if one.verdict is Verdict.DIFFERENT)
     other_group = frozenset(one.member_id for one in largest_other_group(comparisons))
     if len(other_group) > len(same):
-        same, different = other_group, (same | different) - other_group
+        different = (same | different) - other_group
+        same = other_group
     if len(same) > max(len(different), 1):
         agreement = Agreement(revision, same=same, different=different)
         file.update(lambda history: history.with_fresh_hashes(agreement, now))
