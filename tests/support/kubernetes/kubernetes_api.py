@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import http.client
 import json
+import socket
 import ssl
 import threading
 import time
@@ -38,6 +39,27 @@ class Refused(Exception):
     def __init__(self, status: int, message: str) -> None:
         super().__init__(f"{status}: {message}")
         self.status = status
+
+
+class _Connection(http.client.HTTPSConnection):
+    """An HTTPS connection that wraps its socket before it connects.
+
+    Older releases of Python 3.11 leave a socket open if its peer resets it just before `wrap_socket`. A server that stops does so.
+    """
+
+    def __init__(self, port: int, trust: ssl.SSLContext) -> None:
+        super().__init__("127.0.0.1", port, context=trust)
+        self._trust = trust
+
+    def connect(self) -> None:
+        self.sock = self._trust.wrap_socket(socket.socket(), server_hostname=self.host)
+        self.sock.settimeout(ANSWER_SECONDS)
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        try:
+            self.sock.connect((self.host, self.port))
+        except OSError:
+            self.close()
+            raise
 
 
 class KubernetesApi:
@@ -122,7 +144,7 @@ class KubernetesApi:
         return found
 
     def _connection(self) -> http.client.HTTPSConnection:
-        return http.client.HTTPSConnection("127.0.0.1", self._port, timeout=ANSWER_SECONDS, context=self._trust)
+        return _Connection(self._port, self._trust)
 
     @staticmethod
     def _headers() -> dict[str, str]:
