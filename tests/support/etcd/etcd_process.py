@@ -51,14 +51,20 @@ class Tls:
     client_key: Path | None = None
 
 
+def port_mark(port: int) -> str:
+    """The abstract socket address that a test holds to keep a port while its server is down."""
+    return f"\0backstay-test-port-{port}"
+
+
 def free_ports(count: int) -> list[int]:
     """Ports that nobody listens on. They lie below those that the kernel gives to outgoing connections, so none takes them before
     their use, and each process of a test run begins its search elsewhere."""
     found: list[int] = []
     while len(found) < count:
         port = next(_CANDIDATES)
-        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
+        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe, socket.socket(socket.AF_UNIX) as mark:
             try:
+                mark.bind(port_mark(port))
                 probe.bind(("127.0.0.1", port))
             except OSError:
                 continue

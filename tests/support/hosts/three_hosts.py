@@ -37,6 +37,7 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.host.bootstrap_guard_manifest import guarded_manifest
 from backstay.recover.journal import DIRECTORY
 from backstay.runtime.clock import SystemClock
+from tests.support.etcd.etcd_process import port_mark
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane, Ports
 
@@ -58,7 +59,7 @@ def lasting_ports(count: int) -> list[int]:
         mark = socket.socket(socket.AF_UNIX)
         _marks.append(mark)  # until this process ends
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe, contextlib.suppress(OSError):
-            mark.bind(f"\0backstay-test-port-{port}")
+            mark.bind(port_mark(port))
             probe.bind(("127.0.0.1", port))
             found.append(port)
     return found
