@@ -237,6 +237,14 @@ def test_next_never_sends_a_person_to_a_log_that_doctor_has_read() -> None:
     assert as_data(failing, checks.ALL, diagnose_with(checks.ALL, failing), None, None)["next_command"] == ""
 
 
+def test_a_next_step_stays_if_only_its_comment_names_a_log() -> None:
+    container = replace(INSTALLATION, kind=InstallationKind.CONTAINER, manifest=None, container="etcd")
+    stopped = replace(DOWN, installation=container, log=log_of("/var/lib/docker/etcd-json.log", ["stopped"]))
+    step = "sudo docker start etcd   # if it exits again: sudo docker logs --tail 50 etcd"
+    assert screen(stopped).endswith("NEXT:  sudo docker start etcd")
+    assert as_data(stopped, checks.ALL, diagnose_with(checks.ALL, stopped), None, None)["next_command"] == step
+
+
 @pytest.mark.parametrize("code", TRIGGERS)
 def test_json_has_the_next_step_of_the_screen(code: str) -> None:
     of = TRIGGERS[code]()

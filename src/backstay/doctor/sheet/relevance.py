@@ -7,7 +7,7 @@ import re
 from backstay.doctor.chain import Fault, Role
 from backstay.doctor.sheet.cells import FactSheet, Row
 
-_READS_A_LOG = re.compile(r"\b(?:journalctl|tail -n|(?:crictl|docker|kubectl -n \S+) logs) ")
+_READS_A_LOG = re.compile(r"[^#]*\b(?:journalctl|tail -n|(?:crictl|docker|kubectl -n \S+) logs) ")
 _ONLY_EFFECTS = ("quorum-lost", "member-unreachable", "etcd-not-running", "host-unreachable", "not-healthy")
 """These causes say what is broken, but not why."""
 
@@ -31,8 +31,8 @@ def step_beside(sheet: FactSheet, command: str) -> str:
 
 
 def reads_log(command: str) -> bool:
-    """Whether `command` only prints the end of a log."""
-    return _READS_A_LOG.search(command) is not None
+    """Whether `command` only prints the end of a log. A log that its comment names does not count."""
+    return _READS_A_LOG.match(command) is not None
 
 
 def quotes_logs(sheet: FactSheet) -> bool:
