@@ -53,6 +53,8 @@ class Cluster:
         self._letters = iter(string.ascii_lowercase)
         self.encryption_keys = [self.new_encryption_key()]
         self.members = [site.boot(f"cp{number}", number) for number in range(1, setup.hosts + 1)]
+        self.cut_off: set[str] = set()
+        """The names of the members that reach no other one."""
         self.api_machine = site.boot("api", 100) if setup.is_apart else None
         self.numbers = iter(range(setup.hosts + 1, 100))
         """For the names and addresses of further machines."""

@@ -203,11 +203,13 @@ def cut_off_member(life: Installation) -> Iterator[None]:
     others = [machine.address for machine in life.cluster.members if machine is not victim]
     life.site.tell(f"{victim.name} is cut off")
     victim.do("; ".join(f"ip route add blackhole {address}" for address in others))
+    life.cluster.cut_off.add(victim.name)
     life.let_client_write()
     life.user.let_timers_fire(6, 16)
     life.user.sleep()
     yield
     victim.do("; ".join(f"ip route delete blackhole {address}" for address in others))
+    life.cluster.cut_off.remove(victim.name)
     life.cluster.await_etcd()
     life.cluster.await_api_servers()
 

@@ -66,7 +66,7 @@ class Installation:
         self.referee.new_alerts()  # they belong to earlier steps
         ordinary = {} if is_accident else {"has_lost_data": False, "full_disks": ()}
         serving = self.cluster.serving()
-        truth = Truth(hosts=self.site.names, serving=serving, **ordinary, **known)
+        truth = Truth(hosts=self.site.names, serving=serving, cut_off=self.cluster.cut_off, **ordinary, **known)
         down = [machine.name for machine in self.cluster.members if machine.name not in serving]
         self.referee.hear(truth, down[:1] or [self.cluster.members[0].name])
 

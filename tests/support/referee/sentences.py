@@ -72,6 +72,8 @@ def _members(said: Statement, truth: Truth) -> Iterator[str]:
     if truth.serving is None:
         return
     for found in _SILENT_MEMBER.finditer(said.words):
+        if found[1] and said.host in truth.cut_off:
+            continue  # a member that serves does not answer that host either
         if (name := found[1] or found[2]) in truth.serving and "has not run" not in found[0]:
             yield f"`{found[0]}`, but {name} serves"
     if said.host in truth.serving and (found := _NO_MEMBER.search(said.words)):

@@ -22,6 +22,8 @@ class Truth:
 
     hosts: Collection[str]
     serving: Collection[str] | None = None
+    cut_off: Collection[str] = ()
+    """The hosts that reach no other member."""
     kubectl_works: bool | None = None
     backups_work: bool | None = None
     full_disks: Collection[str] | None = None
