@@ -52,6 +52,7 @@ class Backup:
     id: str
     time: datetime
     written: str
+    is_extra: bool = False
 
 
 @dataclass

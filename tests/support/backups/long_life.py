@@ -62,12 +62,23 @@ class Setup:
         ]
 
     def kept(self, backups: Sequence[Backup]) -> set[str]:
-        """The backups that stay, by docs/reference/retention.md."""
+        """The backups that stay, by docs/reference/retention.md. The rules do not see an extra backup."""
+        young = [backup for backup in backups if backup.time >= backups[-1].time - 7 * DAY]
+        extra = {backup.id for backup in (*young, *self._recent_or_last(backups)) if backup.is_extra}
+        return extra | self._kept_by_rules([backup for backup in backups if not backup.is_extra])
+
+    def _recent_or_last(self, backups: Sequence[Backup]) -> list[Backup]:
+        """The recent backups, the one before them, and the last one of each history."""
         newest = backups[-1].time
         all_since = newest - DAY * (max(self.changes_days, 1) if self.counts else 7)
-        kept = [*backups[-3:], *(backup for backup in backups if backup.time >= all_since)]
+        kept = [backup for backup in backups if backup.time >= all_since]
         kept += [backup for backup in backups if backup.time < all_since][-1:]
         kept += [backup for backup in _last_of(backups, lambda _: "") if backup.time > newest - 30 * DAY]
+        return kept
+
+    def _kept_by_rules(self, backups: Sequence[Backup]) -> set[str]:
+        newest = backups[-1].time
+        kept = [*backups[-3:], *self._recent_or_last(backups)]
         if not self.counts:
             kept += _last_of(
                 [backup for backup in backups if backup.time > newest - self.days * DAY], lambda time: f"{time:%F %H}"
@@ -271,9 +282,11 @@ class Life:
     def _check_backups(self, host: Installation, place: str, count: int) -> None:
         assert host.must("hold", "list", place) == [], f"day {self.day}, {place}"
         made = self.history.backups[place]
-        listed = {backup["id"]: host.time_of(place, backup["id"]) for backup in host.must("list", place)}
+        tags = {backup["id"]: backup["tags"] for backup in host.must("list", place)}
+        listed = {name: host.time_of(place, name) for name in tags}
         known = {backup.id for backup in made}
-        made += [Backup(name, time, "") for name, time in listed.items() if name not in known]  # by the archive
+        for name in listed.keys() - known:  # made by the archive
+            made.append(Backup(name, listed[name], "", is_extra="extra-backup" in tags[name]))
         # The start of a run may be in the hour before its backup, and two backups may share the second at which a period ends.
         made[:] = (replace(backup, time=listed[backup.id]) if backup.id in listed else backup for backup in made)
         made.sort(key=lambda backup: backup.time)

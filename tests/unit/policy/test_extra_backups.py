@@ -40,6 +40,12 @@ def test_a_policy_that_keeps_every_backup_for_longer_keeps_the_extra_ones_too() 
     assert not decide(POINTS, NOW, replace(DEFAULT, all_within=60 * DAY)).drop
 
 
+def test_the_last_nightly_backup_before_the_recent_ones_stays_although_an_extra_one_follows_it() -> None:
+    decision = decide(POINTS, NOW, Policy((), 7 * DAY, counts=(Count("daily", 3),)))
+    older = [NOW - point.signed for point in decision.keep if NOW - point.signed > 7 * DAY]
+    assert older == [8 * DAY, 7 * DAY + timedelta(hours=8)]
+
+
 @POLICIES
 def test_a_tag_keeps_the_same_backups_and_a_forged_one_costs_none(policy: Policy) -> None:
     unsigned = [replace(point, is_extra=False) for point in POINTS]
