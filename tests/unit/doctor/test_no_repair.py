@@ -10,9 +10,15 @@ from backstay.cli.output.diagnosis import report_no_repair
 
 
 @pytest.mark.parametrize(
-    ("wanted", "advice"), [("", "also add --cause port-taken"), ("port-taken", "run the command again")]
+    ("has_yes", "wanted", "advice"),
+    [
+        (True, "", "also add --cause port-taken"),
+        (True, "port-taken", "run the command again"),
+        (False, "", "run the command again"),
+        (False, "port-taken", "run the command again"),
+    ],
 )
-def test_an_option_is_asked_for_only_if_it_is_missing(wanted: str, advice: str) -> None:
-    call = mock.Mock()
+def test_an_option_is_asked_for_only_if_it_is_missing(has_yes: bool, wanted: str, advice: str) -> None:
+    call = mock.Mock(yes=has_yes)
     report_no_repair(call, wanted, "port-taken", has_repair=True)
     assert call.reporting.warn.call_args.args[0].endswith(advice)

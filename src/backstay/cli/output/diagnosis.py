@@ -231,7 +231,7 @@ def report_no_repair(call: Call, wanted: str, found: str, *, has_repair: bool) -
         call.reporting.warn(
             f"nothing was changed, because doctor found the cause `{found}`, but --cause names `{wanted}`"
         )
-    elif wanted and has_repair:  # --hosts examines the hosts again for its screen
+    elif has_repair and (wanted or not call.yes):  # --hosts examines the hosts again for its screen
         call.reporting.warn("nothing was changed, because doctor has found this repair only now; run the command again")
     elif has_repair:
         allow = fragment("--cause {}", found)
