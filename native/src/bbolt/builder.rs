@@ -50,12 +50,12 @@ impl Branches {
             size += grown;
         }
         let all = level.pages.len();
-        if all - begun == 1 {
-            if let Some(last) = ends.pop() {
-                let before = ends.last().copied().unwrap_or(0);
-                if last - before > 2 {
-                    ends.push(last - 1);
-                }
+        if all - begun == 1
+            && let Some(last) = ends.pop()
+        {
+            let before = ends.last().copied().unwrap_or(0);
+            if last - before > 2 {
+                ends.push(last - 1);
             }
         }
         ends.push(all);

@@ -86,7 +86,7 @@ pub fn read_leaf(
     }
     let mut key = table_end;
     let table = file.get(table_start..table_end).ok_or(Unusual)?;
-    for (place, entry) in table.chunks_exact(ELEMENT).enumerate() {
+    for (place, entry) in table.as_chunks::<ELEMENT>().0.iter().enumerate() {
         let field = |at: usize| {
             u32::from_le_bytes([entry[at], entry[at + 1], entry[at + 2], entry[at + 3]])
         };
@@ -115,7 +115,7 @@ pub fn read_branch(file: &[u8], page: &Page) -> Result<Vec<(Piece, u64)>, Unusua
     let mut room = page.end.checked_sub(table_end).ok_or(Unusual)?;
     let table = file.get(table_start..table_end).ok_or(Unusual)?;
     let mut children = Vec::with_capacity(page.count);
-    for (place, entry) in table.chunks_exact(ELEMENT).enumerate() {
+    for (place, entry) in table.as_chunks::<ELEMENT>().0.iter().enumerate() {
         let key = table_start + place * ELEMENT + u32::from_le_bytes(array(entry, 0)?) as usize;
         let size = u32::from_le_bytes(array(entry, 4)?) as usize;
         room = room.checked_sub(size).ok_or(Unusual)?;

@@ -37,7 +37,7 @@ unsafe fn compress(states: &mut [State; 2], blocks: &[u8]) {
             schedule(group, &mut schedules);
             for block in 0..group.len() / BLOCK {
                 let mut working = hash;
-                for eight in schedules.chunks_exact(8) {
+                for eight in schedules.as_chunks::<8>().0 {
                     for words in eight {
                         working = round(working, _mm_set1_epi32(words[block] as i32));
                     }
@@ -57,8 +57,8 @@ unsafe fn compress(states: &mut [State; 2], blocks: &[u8]) {
 /// Sets `words[t][n]` to the sum of the constant and the word of round `t`, for the block `n` of `group`.
 #[inline(always)]
 fn schedule(group: &[u8], words: &mut [[u32; GROUP]; 64]) {
-    for (n, block) in group.chunks_exact(BLOCK).enumerate() {
-        for (t, bytes) in block.chunks_exact(4).enumerate() {
+    for (n, block) in group.as_chunks::<BLOCK>().0.iter().enumerate() {
+        for (t, bytes) in block.as_chunks::<4>().0.iter().enumerate() {
             words[t][n] = u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
         }
     }

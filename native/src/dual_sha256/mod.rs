@@ -45,7 +45,7 @@ impl TwoDigests {
     }
 
     fn with_kernel(first: Vec<u8>, kernel: Option<Compress>) -> Self {
-        assert!(first.len() % BLOCK == 0);
+        assert!(first.len().is_multiple_of(BLOCK));
         let hashers = if let Some(compress) = kernel {
             Hashers::Together(compress, [continued(compress, BEGIN, &first), BEGIN])
         } else {
@@ -63,7 +63,7 @@ impl TwoDigests {
 
     /// Adds the next pages.
     pub fn update(&mut self, pages: &[u8]) {
-        assert!(pages.len() % BLOCK == 0);
+        assert!(pages.len().is_multiple_of(BLOCK));
         self.size += pages.len() as u64;
         match &mut self.hashers {
             Hashers::Together(compress, states) => compress(states, pages),

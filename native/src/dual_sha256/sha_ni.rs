@@ -30,14 +30,14 @@ unsafe fn rounds<const N: usize>(states: &mut [State; N], blocks: &[u8]) {
             abef[lane] = _mm_alignr_epi8(low, high, 8);
             cdgh[lane] = _mm_blend_epi16(high, low, 0xF0);
         }
-        for block in blocks.chunks_exact(BLOCK) {
+        for block in blocks.as_chunks::<BLOCK>().0 {
             let (abef_before, cdgh_before) = (abef, cdgh);
             let mut words = [zero; 4];
             for (place, word) in words.iter_mut().enumerate() {
                 let stored = _mm_loadu_si128(block.as_ptr().add(16 * place).cast());
                 *word = _mm_shuffle_epi8(stored, big_endian);
             }
-            for four in CONSTANTS.chunks_exact(4) {
+            for four in CONSTANTS.as_chunks::<4>().0 {
                 let [word, next, third, last] = words;
                 let two = _mm_add_epi32(word, _mm_loadu_si128(four.as_ptr().cast()));
                 let other_two = _mm_shuffle_epi32(two, 0x0E);

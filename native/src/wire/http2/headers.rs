@@ -8,7 +8,7 @@ use super::session::Session;
 impl Session {
     pub(super) fn headers(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), Error> {
         let mut fragment = without_padding(&header, payload).ok_or(ErrorCode::ProtocolError)?;
-        if header.stream % 2 == 0 {
+        if header.stream.is_multiple_of(2) {
             return Err(ErrorCode::ProtocolError.into());
         }
         if header.has(flag::PRIORITY) {

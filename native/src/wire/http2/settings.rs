@@ -16,13 +16,13 @@ impl Session {
             return Err(ErrorCode::ProtocolError);
         }
         let is_ack = header.has(flag::ACK);
-        if payload.len() % 6 != 0 || (is_ack && !payload.is_empty()) {
+        if !payload.len().is_multiple_of(6) || (is_ack && !payload.is_empty()) {
             return Err(ErrorCode::FrameSizeError);
         }
         if is_ack {
             return Ok(());
         }
-        for setting in payload.chunks_exact(6) {
+        for setting in payload.as_chunks::<6>().0 {
             let value = number(&setting[2..])?;
             match u16::from_be_bytes([setting[0], setting[1]]) {
                 setting::HEADER_TABLE_SIZE => self.encoder.limit_table(value),

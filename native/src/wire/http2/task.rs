@@ -120,19 +120,19 @@ impl Task<'_> {
         if self.stalled.is_none() && !session.calls.is_empty() {
             self.stalled = Some(Box::pin(sleep(STALLED)));
         }
-        if let Some(stalled) = &mut self.stalled {
-            if stalled.as_mut().poll(cx).is_ready() {
-                self.stalled = None;
-                session.end_stalled_requests();
-                cx.waker().wake_by_ref(); // for the next timer
-            }
+        if let Some(stalled) = &mut self.stalled
+            && stalled.as_mut().poll(cx).is_ready()
+        {
+            self.stalled = None;
+            session.end_stalled_requests();
+            cx.waker().wake_by_ref(); // for the next timer
         }
         for _ in 0..READS {
-            if let Some(pause) = &mut self.pause {
-                if pause.as_mut().poll(cx).is_ready() {
-                    self.pause = None;
-                    session.resume();
-                }
+            if let Some(pause) = &mut self.pause
+                && pause.as_mut().poll(cx).is_ready()
+            {
+                self.pause = None;
+                session.resume();
             }
             let Ok(is_written) = write(&mut self.socket, &mut session, cx) else {
                 return Poll::Ready(None);
