@@ -1,6 +1,7 @@
 # The image for those who have a container engine: `podman build -t backstay .` The same files come from `make image` without one.
-FROM debian:bookworm-slim AS build
-RUN apt-get update && apt-get install -y --no-install-recommends python3 python3-venv ca-certificates make git
+FROM python:3.15-slim-bookworm AS build
+COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates make git
 COPY . /source
 WORKDIR /source
 RUN make image IMAGE_ARGS="--root /image"

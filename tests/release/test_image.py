@@ -1,6 +1,6 @@
 """The image is built, and the CronJob's own command runs from it: with its mounts and no others, against an etcd with mTLS.
 
-This needs root and Debian's packages.
+This needs root, micromamba and Debian's packages.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict[str, Any
 def test_nothing_that_runs_another_program_is_in_it(image: tuple[Path, dict[str, Any]]) -> None:
     root, config = image
     programs = {path.name for path in (root / "usr/bin").iterdir()}
-    assert programs == {"backstay", "python3.11"}
+    assert programs == {"backstay", "python3.15"}
     assert not list((root / "bin").iterdir()) if (root / "bin").exists() else True
     assert config["config"]["Entrypoint"] == ["/usr/bin/backstay"]
     assert config["config"]["User"].split(":")[0] != "0"
@@ -81,15 +81,16 @@ def test_nothing_that_runs_another_program_is_in_it(image: tuple[Path, dict[str,
 
 def test_every_library_is_there_and_every_module_is_compiled(image: tuple[Path, dict[str, Any]]) -> None:
     root, _ = image
-    names = "grpc, obstore, bcrypt, pyrage, google_crc32c, yaml, rich, ssl, ctypes, lzma, bz2, zoneinfo, backports.zstd"
+    names = "grpc, obstore, bcrypt, pyrage, google_crc32c, yaml, rich"
+    names += ", ssl, ctypes, lzma, bz2, zoneinfo, compression.zstd, _uuid, pyexpat, _decimal"
     program = f"import {names}, nacl.secret; from cryptography.hazmat.bindings import _rust; print(google_crc32c.implementation)"
-    done = subprocess.run(["chroot", root, "/usr/bin/python3.11", "-I", "-c", program], capture_output=True, text=True)
+    done = subprocess.run(["chroot", root, "/usr/bin/python3.15", "-I", "-c", program], capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (0, "c\n"), done.stderr
     asked = ["chroot", root, "/usr/bin/backstay", "version", "-o", "json"]
     answer = json.loads(subprocess.run(asked, capture_output=True, check=True).stdout)
     assert answer["implementation"] == native.IMPLEMENTATION, answer
     sources = [path for path in (root / "usr/lib/python3/dist-packages/backstay").rglob("*.py")]
-    assert all((path.parent / "__pycache__" / f"{path.stem}.cpython-311.pyc").exists() for path in sources)
+    assert all((path.parent / "__pycache__" / f"{path.stem}.cpython-315.pyc").exists() for path in sources)
 
 
 def test_the_command_of_the_cronjob_runs_from_it(

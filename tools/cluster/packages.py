@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import sys
 import tempfile
 from pathlib import Path
 
@@ -12,7 +11,7 @@ from tools.chart import CHART
 from tools.commits import export_commit
 from tools.image.facts import image_facts, image_name
 from tools.image.layout import tree_as_tar, write_layout
-from tools.image.root import OWN_MACHINE, ROOT, run
+from tools.image.root import BASE_LAYER, OWN_MACHINE, ROOT, run
 from tools.image.wheel import build_wheel, epoch
 from tools.peers.sources import download_debian
 from tools.release.files import make_files
@@ -41,7 +40,7 @@ def write_packages(target: Path, scratch: Path) -> None:
     files = make_files(scratch / "files", OWN_MACHINE, build_wheel(scratch / "wheel"), None)
     make_tree(scratch / "package", files.whole, epoch())
     write_deb(target, scratch / "package", OWN_MACHINE, backstay.__version__)
-    layers = [("Debian's Python and certificates", files.debian), ("backstay", files.backstay)]
+    layers = [(BASE_LAYER, files.base), ("backstay", files.backstay)]
     write_layout(scratch / "image", {OWN_MACHINE: layers}, image_facts(image_name(), epoch()))
     (target / "backstay-image.tar").write_bytes(tree_as_tar(scratch / "image", epoch()))
     shutil.copytree(CHART, target / "chart")
@@ -58,6 +57,8 @@ def write_released_package(target: Path) -> None:
         built.mkdir()
         export_commit(RELEASED, source)
         in_source = ["env", "-C", str(source), f"PYTHONPATH={source / 'src'}"]
-        run([*in_source, sys.executable, "-c", _BUILD_RELEASED, str(built), scratch])
+        # That release contains Debian's Python, and pip chooses the dependencies for the Python that it runs on.
+        run([*in_source, "/usr/bin/python3", "tools/setup_environment.py", "--only-dependencies"])
+        run([*in_source, ".venv/bin/python", "-c", _BUILD_RELEASED, str(built), scratch])
         (package,) = built.glob("backstay_*.deb")
         shutil.move(package, target)

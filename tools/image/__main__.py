@@ -1,11 +1,11 @@
-"""`make image`: build/image, an OCI image layout with backstay in it and no shell. Needs apt and pip, no container engine.
+"""`make image`: build/image, an OCI image layout with backstay in it and no shell. Needs apt and micromamba, no container engine.
 
     python -m tools.image                     build/image
     python -m tools.image --root DIR          only the files, for a Containerfile
     python -m tools.image --output DIR --tag 0.1.0
 
 Push it with whatever you have: `skopeo copy oci:build/image docker://registry.example/backstay:TAG`. The digest that is
-printed depends on Debian's packages of the day, requirements/base.lock and the sources; on nothing else.
+printed depends on the day's packages of Debian and conda-forge, requirements/base.lock and the sources; on nothing else.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from pathlib import Path
 import backstay
 from tools.image.facts import image_facts, image_name
 from tools.image.layout import write_layout
-from tools.image.root import OWN_MACHINE, ROOT, ImageFailed, make_backstay, make_debian
+from tools.image.root import BASE_LAYER, OWN_MACHINE, ROOT, ImageFailed, make_backstay, make_base
 from tools.image.wheel import build_wheel, epoch
 from tools.peers.sources import Unavailable
 
@@ -38,20 +38,20 @@ def main(arguments: list[str]) -> int:
     try:
         with tempfile.TemporaryDirectory(prefix="backstay-image-") as name:
             scratch = Path(name)
-            debian, own = scratch / "debian", scratch / "backstay"
-            say("image: Debian's packages ...")
+            base, own = scratch / "base", scratch / "backstay"
+            say("image: Python and Debian's packages ...")
             (scratch / "packages").mkdir()
-            make_debian(debian, scratch / "packages")
+            make_base(base, scratch / "packages")
             say("image: the wheel and what it needs ...")
-            make_backstay(own, debian, build_wheel(scratch / "wheel"))
+            make_backstay(own, base, build_wheel(scratch / "wheel"))
             if chosen.root is not None:
-                for layer in (debian, own):
+                for layer in (base, own):
                     shutil.copytree(layer, chosen.root, symlinks=True, dirs_exist_ok=True)
                 say(f"image: the files are in {chosen.root}")
                 return 0
             if (chosen.output / "oci-layout").exists():
                 shutil.rmtree(chosen.output)
-            layers = [("Debian's Python and certificates", debian), ("backstay and its locked dependencies", own)]
+            layers = [(BASE_LAYER, base), ("backstay and its locked dependencies", own)]
             digest = write_layout(chosen.output, {OWN_MACHINE: layers}, image_facts(image_name(chosen.tag), epoch()))
     except (ImageFailed, Unavailable, OSError) as problem:
         sys.stderr.write(f"image: {problem}\n")

@@ -17,12 +17,12 @@ from pathlib import Path
 
 import backstay
 from tools.image.layout import packed_tree
+from tools.image.python import PYTHON
 from tools.image.root import (
     ARCHITECTURES,
     LIBRARIES,
     OWN_MACHINE,
     PROGRAM,
-    PYTHON,
 )
 from tools.image.wheel import epoch
 
@@ -48,8 +48,7 @@ AUTHORITIES = (
 )
 
 sys.argv[0] = os.path.join(HERE, "backstay")
-sys.path.append(os.path.join(HERE, "{site}"))
-# Our OpenSSL looks where Debian has them; the host's own authorities come first.
+# Our OpenSSL looks only where the image has them; the host's own authorities come first.
 os.environ.setdefault("SSL_CERT_FILE", next(path for path in AUTHORITIES if os.path.exists(path)))
 
 from backstay.__main__ import main
@@ -60,13 +59,12 @@ sys.exit(main())
 
 def add_starters(root: Path, machine: str = OWN_MACHINE) -> None:
     """Make the unpacked image in `root` start from wherever it lies, on a host that has another C library."""
-    (root / PROGRAM).unlink()  # it starts the /usr/bin/python3 of the image
+    (root / PROGRAM).unlink()  # it starts the Python in /usr/bin of the image
     for unused in ("dev", "proc", "run", "sys", "tmp", "root", "var"):
         shutil.rmtree(root / unused, ignore_errors=True)
     (loader,) = root.glob(f"{LIBRARIES[0].format(machine)}/ld-linux-*.so.*")
     libraries = ":".join(f"$here/{each.format(machine)}" for each in LIBRARIES)
-    site = next(root.glob("usr/lib/python3/dist-packages")).relative_to(root)
-    _write(root / _START, _MAIN.replace("{site}", str(site)))
+    _write(root / _START, _MAIN)
     _write(root / "backstay", _PROGRAM.format(start=_START), mode=0o755)
     python = _PYTHON.format(loader=loader.relative_to(root), libraries=libraries, python=PYTHON)
     _write(root / "usr/bin/python", python, mode=0o755)

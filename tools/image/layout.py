@@ -22,7 +22,6 @@ from pathlib import Path
 from typing import Any
 
 from tools.image.root import ARCHITECTURES, OWN_MACHINE
-from tools.tar_files import extract_all
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 CONFIG = "application/vnd.oci.image.config.v1+json"
@@ -108,7 +107,7 @@ def unpack_layout(image: Path, root: Path) -> dict[str, Any]:
         if f"sha256:{hashlib.sha256(plain).hexdigest()}" != identity:
             raise ValueError(f"{layer['digest']} is not the layer that the config names")
         with tarfile.open(fileobj=io.BytesIO(plain)) as archive:
-            extract_all(archive, root, "fully_trusted")  # made here, and compared above
+            archive.extractall(root, filter="fully_trusted")  # made here, and compared above
     return config
 
 

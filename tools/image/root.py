@@ -1,6 +1,6 @@
-"""The files of the image: Debian's Python and what it links, the locked dependencies, backstay's wheel. No shell, no apt, no dpkg.
+"""The files of the image: Python and what it links, the locked dependencies, backstay's wheel. No shell, no apt, no dpkg.
 
-    debian/     Python, its libraries, the certificates of public authorities          changes with Debian's security fixes
+    base/       Python, Debian's C library, the certificates of public authorities     changes with their security fixes
     backstay/   /usr/lib/python3/dist-packages and /usr/bin/backstay                   changes with every release
 
 Packages are unpacked one by one: a bootstrapped Debian would bring the shell that the image must not have. Everything is
@@ -18,33 +18,23 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tools.image.python import PYTHON, VERSION, add_python
 from tools.peers.sources import download_debian, unpack_debian
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-PYTHON = "python3.11"
 PACKAGES = (
     "base-files",
     "ca-certificates",
     "gcc-12-base",  # the license of GCC's libraries
-    "libbz2-1.0",
     "libc6",
-    "libcrypt1",
-    "libexpat1",
-    "libffi8",
     "libgcc-s1",
-    "liblzma5",
-    "libpython3.11-minimal",
-    "libpython3.11-stdlib",
-    "libsqlite3-0",
-    "libssl3",
     "libstdc++6",
-    "libuuid1",
-    "python3.11-minimal",
     "tzdata",
-    "zlib1g",
 )
-"""What Debian's python3.11-minimal and the wheels link; a test asks the image's own linker whether anything is missing."""
+"""What Python and the wheels need of Debian; a test asks the image's own linker whether anything is missing."""
+BASE_LAYER = "Python, the C library and certificates"
 SITE = Path("usr/lib/python3/dist-packages")
+"""It stays the same with every Python, so a package that somebody has added for SFTP survives an upgrade."""
 PROGRAM = Path("usr/bin/backstay")
 LIBRARIES = ("lib/{}-linux-gnu", "usr/lib/{}-linux-gnu")
 OWN_MACHINE = os.uname().machine
@@ -54,8 +44,7 @@ _UNWANTED = (
     "usr/share/man", "usr/share/lintian", "usr/share/locale", "usr/share/bug", "usr/share/pixmaps",
     "usr/share/base-files", "usr/share/applications", "usr/share/binfmts", "usr/share/info", "usr/sbin", "etc/update-motd.d",
     "etc/motd", "etc/issue", "etc/issue.net", "usr/share/zoneinfo/right", "usr/share/zoneinfo/posix",
-    "usr/lib/python3.11/test", "usr/lib/python3.11/idlelib", "usr/lib/python3.11/lib2to3", "usr/lib/python3.11/pydoc_data",
-    "usr/lib/python3.11/ensurepip", "usr/lib/python3.11/tkinter", "etc/ca-certificates", "etc/cron.d", "etc/default",
+    "etc/ca-certificates", "etc/cron.d", "etc/default",
 )  # fmt: skip
 _CREDENTIAL_SERVICES = ("sts", "sso", "sso-oidc", "signin")
 """botocore describes hundreds of services, and only these issue credentials."""
@@ -75,7 +64,7 @@ class ImageFailed(Exception):
     """The files cannot be made; the message says why."""
 
 
-def make_debian(root: Path, scratch: Path, *, machine: str = OWN_MACHINE, compiler: Path | None = None) -> None:
+def make_base(root: Path, scratch: Path, *, machine: str = OWN_MACHINE, compiler: Path | None = None) -> None:
     """The lower layer. For another `machine` than this one, `compiler` is a lower layer whose Python runs here."""
     versions = {}
     architecture = "" if machine == OWN_MACHINE else ARCHITECTURES[machine]
@@ -97,23 +86,27 @@ def make_debian(root: Path, scratch: Path, *, machine: str = OWN_MACHINE, compil
     bundle = root / "etc/ssl/certs/ca-certificates.crt"
     bundle.parent.mkdir(parents=True, exist_ok=True)
     bundle.write_text("".join(path.read_text().rstrip("\n") + "\n" for path in authorities))
-    # Debian's OpenSSL looks for the CAs here. The link belongs to the package `openssl`, whose programs the image lacks.
-    (root / "usr/lib/ssl").mkdir(exist_ok=True)
-    (root / "usr/lib/ssl/cert.pem").symlink_to(os.path.relpath(bundle, root / "usr/lib/ssl"))
+    (root / "usr/ssl").mkdir()  # Python's OpenSSL looks for the CAs here
+    (root / "usr/ssl/cert.pem").symlink_to(os.path.relpath(bundle, root / "usr/ssl"))
     _remove(root / "usr/share/ca-certificates")
     listed = root / "usr/share/backstay/debian.json"
     listed.parent.mkdir(parents=True)
     listed.write_text(json.dumps(versions, indent=1, sort_keys=True) + "\n")
+    add_python(root, scratch, machine)
+    site_packages = root / "usr/lib" / PYTHON / "site-packages"
+    site_packages.mkdir()
+    (site_packages / "backstay.pth").write_text(os.path.relpath(root / SITE, site_packages) + "\n")
     compile_all(root, Path("usr/lib") / PYTHON, compiler or root)
     refuse_shells(root)
 
 
-def make_backstay(root: Path, debian: Path, wheel: Path, *, machine: str = OWN_MACHINE) -> None:
-    """The upper layer: dependencies as they are locked, and `wheel`. The Python in `debian` compiles them."""
+def make_backstay(root: Path, base: Path, wheel: Path, *, machine: str = OWN_MACHINE) -> None:
+    """The upper layer: dependencies as they are locked, and `wheel`. The Python in `base` compiles them."""
     site = root / SITE
     pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "install", "--no-compile"]
     pip += ["--target", str(site), "--no-deps"]
-    wanted = ["--implementation", "cp", "--python-version", "3.11", "--abi", "cp311", "--abi", "abi3", "--abi", "none"]
+    wanted = ["--implementation", "cp", "--python-version", VERSION]
+    wanted += ["--abi", f"cp{VERSION.replace('.', '')}", "--abi", "abi3", "--abi", "none"]
     wanted += ["--only-binary", ":all:", "--platform", "any"]
     for platform in ("manylinux2014", *(f"manylinux_2_{each}" for each in range(17, 37))):  # 2.36 is Debian 12's
         wanted += ["--platform", f"{platform}_{machine}"]
@@ -132,27 +125,27 @@ def make_backstay(root: Path, debian: Path, wheel: Path, *, machine: str = OWN_M
     program.parent.mkdir(parents=True)
     program.write_text(_START)
     program.chmod(0o755)
-    compile_all(root, SITE, debian)
+    compile_all(root, SITE, base)
 
 
-def compile_all(root: Path, directory: Path, debian: Path) -> None:
+def compile_all(root: Path, directory: Path, base: Path) -> None:
     """Compile everything below `directory` with the image's own Python, which this machine need not have."""
     for path in sorted((root / directory).rglob("__pycache__")):
         shutil.rmtree(path)
-    command = [*own_python(debian), "-I", "-S", "-B", "-m", "compileall", "-q", "-f", "-s", str(root), "-p", "/"]
-    run([*command, "--invalidation-mode", "unchecked-hash", str(root / directory)], own_environment(debian))
+    command = [*own_python(base), "-I", "-S", "-B", "-m", "compileall", "-q", "-f", "-s", str(root), "-p", "/"]
+    run([*command, "--invalidation-mode", "unchecked-hash", str(root / directory)], own_environment(base))
 
 
-def own_python(debian: Path) -> list[str]:
+def own_python(base: Path) -> list[str]:
     """How the Python of the image is started from outside, without becoming root."""
-    (loader,) = [*debian.glob("lib64/ld-linux-*.so.*"), *debian.glob("lib/ld-linux-*.so.*")][:1]
-    libraries = ":".join(str(debian / each.format(OWN_MACHINE)) for each in LIBRARIES)
-    return [str(loader), "--library-path", libraries, str(debian / "usr/bin" / PYTHON)]
+    (loader,) = [*base.glob("lib64/ld-linux-*.so.*"), *base.glob("lib/ld-linux-*.so.*")][:1]
+    libraries = ":".join(str(base / each.format(OWN_MACHINE)) for each in LIBRARIES)
+    return [str(loader), "--library-path", libraries, str(base / "usr/bin" / PYTHON)]
 
 
-def own_environment(debian: Path) -> dict[str, str]:
+def own_environment(base: Path) -> dict[str, str]:
     """The environment for it: -I alone would still look for the machine's own library."""
-    return {"PYTHONHOME": str(debian / "usr"), "PYTHONHASHSEED": "0", "LANG": "C.UTF-8"}
+    return {"PYTHONHOME": str(base / "usr"), "PYTHONHASHSEED": "0", "LANG": "C.UTF-8"}
 
 
 def refuse_shells(root: Path) -> None:

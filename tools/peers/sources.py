@@ -155,13 +155,13 @@ def from_conda(release: PeerRelease, scratch: Path) -> Path:
     return scratch / "root"
 
 
-def install_conda(packages: Sequence[str], root: Path) -> None:
+def install_conda(packages: Sequence[str], root: Path, options: Sequence[str] = ()) -> None:
     """Install packages of conda-forge into the new directory `root`."""
     tool = next((each for each in ("micromamba", "mamba", "conda") if shutil.which(each)), None)
     if tool is None:
         raise Unavailable(f"`micromamba` is not on this machine ({packages[0]} comes from conda-forge)")
     create = [tool, "create", "--yes", "--quiet", "--prefix", str(root), "--channel", "conda-forge"]
-    run([*create, *packages], root.parent, FETCH_SECONDS)
+    run([*create, *options, *packages], root.parent, FETCH_SECONDS)
 
 
 def go_packages(module: Path) -> list[str]:

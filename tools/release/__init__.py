@@ -9,6 +9,6 @@
     contents     the list of everything that is inside (SBOM)
     sums         SHA256SUMS and its signature
 
-The same commit, version and Debian packages give the same bytes, wherever the checkout is. `make test-release` installs each file
-where people use it.
+The same commit, version and packages of Debian and conda-forge give the same bytes, wherever the checkout is.
+`make test-release` installs each file where people use it.
 """

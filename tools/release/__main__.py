@@ -22,7 +22,6 @@ from pathlib import Path
 
 from tools.release.names import ROOT, Names, NamesFailed, add_options, chosen_names, read_names, write_names
 from tools.release.sums import SIGNERS, SUMS, NotSigned, sign, write_sums
-from tools.tar_files import extract_all
 
 UNSIGNED = f"""\
 release: NOT SIGNED. {SUMS} shows damage, but not whether somebody has replaced the files. KEY=FILE signs with a key of OpenSSH.
@@ -72,7 +71,7 @@ def build(source: Path, built: Path, names: Names) -> None:
         raise ReleaseFailed("a release is built from a commit, and files have changed since: commit them first")
     seconds = int(git("log", "-1", "--format=%ct"))
     with tarfile.open(fileobj=io.BytesIO(git("archive", "--format=tar", "HEAD"))) as archive:
-        extract_all(archive, source)
+        archive.extractall(source)
     write_names(source, names, datetime.fromtimestamp(seconds, UTC).date().isoformat())
     environment = os.environ | {
         "SOURCE_DATE_EPOCH": str(seconds),

@@ -16,7 +16,7 @@ from tools.chart import pack_chart
 from tools.image.archive import write_archive
 from tools.image.facts import image_facts, image_name
 from tools.image.layout import tree_as_tar, write_layout
-from tools.image.root import OWN_MACHINE, ROOT, ImageFailed, run
+from tools.image.root import BASE_LAYER, OWN_MACHINE, ROOT, ImageFailed, run
 from tools.image.wheel import build_wheel, epoch
 from tools.peers.sources import Unavailable
 from tools.release.compilers import MACHINES, build_settings, install_compilers
@@ -70,10 +70,7 @@ def build(target: Path, scratch: Path) -> None:
 
 def write_image(path: Path, layout: Path, files: dict[str, HostFiles]) -> None:
     """One image for both machines, as a tar that registries, containerd and podman read."""
-    images = {
-        machine: [("Debian's Python and certificates", each.debian), ("backstay", each.backstay)]
-        for machine, each in files.items()
-    }
+    images = {machine: [(BASE_LAYER, each.base), ("backstay", each.backstay)] for machine, each in files.items()}
     write_layout(layout, images, image_facts(image_name(), epoch()))
     path.write_bytes(tree_as_tar(layout, epoch()))
 

@@ -1,6 +1,7 @@
 """The list of everything that a release contains (SBOM), in the format CycloneDX, which scanners read.
 
-Python packages and Debian's come from the built files, Rust crates from cargo: only those that are compiled into the extension.
+Python packages, Debian's and conda-forge's come from the built files, Rust crates from cargo: only those
+that are compiled into the extension.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from tools.image.python import LIST, PLATFORMS
 from tools.image.root import ARCHITECTURES, ROOT, SITE
 from tools.release.compilers import RUST
 from tools.release.files import HostFiles
@@ -30,7 +32,7 @@ def write_contents(
     """Write the list to `path`. `settings` are those with which the extension was compiled."""
     found: dict[str, Component] = {}
     for each in files:
-        for component in (*debian_packages(each), *python_packages(each)):
+        for component in (*debian_packages(each), *conda_packages(each), *python_packages(each)):
             found[component["bom-ref"]] = component
     standard = _component(f"pkg:generic/rust-std@{RUST}", "rust-std", RUST, {"expression": "MIT OR Apache-2.0"})
     for component in (*crates(settings), standard):
@@ -52,9 +54,17 @@ def write_contents(
 
 def debian_packages(files: HostFiles) -> Iterator[Component]:
     """The packages that `tools/image/root.py` has unpacked."""
-    versions: dict[str, str] = json.loads((files.debian / "usr/share/backstay/debian.json").read_text("utf-8"))
+    versions: dict[str, str] = json.loads((files.base / "usr/share/backstay/debian.json").read_text("utf-8"))
     for name, version in versions.items():
         address = f"pkg:deb/debian/{quote(name)}@{quote(version, safe='')}?arch={ARCHITECTURES[files.machine]}"
+        yield _component(address, name, version)
+
+
+def conda_packages(files: HostFiles) -> Iterator[Component]:
+    """Python and its libraries, which `tools/image/python.py` has copied."""
+    versions: dict[str, str] = json.loads((files.base / LIST).read_text("utf-8"))
+    for name, version in versions.items():
+        address = f"pkg:conda/{name}@{version}?channel=conda-forge&subdir={PLATFORMS[files.machine]}"
         yield _component(address, name, version)
 
 

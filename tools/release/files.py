@@ -1,6 +1,6 @@
-"""The files that a release puts on a host: Debian's Python, the locked dependencies and backstay, for one machine.
+"""The files that a release puts on a host: Python, the locked dependencies and backstay, for one machine.
 
-debian/      the lower layer of the image (tools/image/root.py)
+base/        the lower layer of the image (tools/image/root.py)
 backstay/    the upper layer
 whole/       both in one directory, which starts from anywhere (tools/image/archive.py): the archive and the packages
 """
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tools.image.archive import add_starters
-from tools.image.root import make_backstay, make_debian
+from tools.image.root import make_backstay, make_base
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +20,7 @@ class HostFiles:
     """The directories for one machine."""
 
     machine: str
-    debian: Path
+    base: Path
     backstay: Path
     whole: Path
 
@@ -28,10 +28,10 @@ class HostFiles:
 def make_files(place: Path, machine: str, wheel: Path, own: HostFiles | None) -> HostFiles:
     """Fill the new directory `place`. For another machine than this one, `own` has the Python that compiles the modules."""
     (place / "packages").mkdir(parents=True)
-    made = HostFiles(machine, place / "debian", place / "backstay", place / "whole")
-    make_debian(made.debian, place / "packages", machine=machine, compiler=own.debian if own else None)
-    make_backstay(made.backstay, (own or made).debian, wheel, machine=machine)
-    for layer in (made.debian, made.backstay):
+    made = HostFiles(machine, place / "base", place / "backstay", place / "whole")
+    make_base(made.base, place / "packages", machine=machine, compiler=own.base if own else None)
+    make_backstay(made.backstay, (own or made).base, wheel, machine=machine)
+    for layer in (made.base, made.backstay):
         shutil.copytree(layer, made.whole, symlinks=True, dirs_exist_ok=True)
     add_starters(made.whole, machine)
     return made
