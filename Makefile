@@ -1,11 +1,9 @@
 # Everything a person or a machine runs here. Each target does its own set-up; a second run starts at once.
-# PYTHON=... chooses the interpreter (3.11 or newer), PYTEST_ARGS=... goes to pytest as it is.
+# PYTHON=... chooses the interpreter (3.15 or newer), PYTEST_ARGS=... goes to pytest as it is.
 
-NEW_ENOUGH := import sys; raise SystemExit(sys.version_info < (3, 11))
-# The system's Python comes first if it can make environments: it is optimised, and a build by pyenv takes a quarter longer.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip; $(NEW_ENOUGH)' 2>/dev/null && echo /usr/bin/python3 && exit; \
-	for python in python3 python3.11 python3.12 python3.13 python3.14 python3.15; do \
-	"$$python" -c '$(NEW_ENOUGH)' 2>/dev/null && echo "$$python" && exit; done; echo python3.11)
+NEW_ENOUGH := import sys; raise SystemExit(sys.version_info < (3, 15))
+PYTHON ?= $(shell for python in python3.15 python3; do \
+	"$$python" -c '$(NEW_ENOUGH)' 2>/dev/null && echo "$$python" && exit; done; echo python3.15)
 RUN := .venv/bin/python
 PYTEST_ARGS ?=
 BASE :=
@@ -15,7 +13,7 @@ CASES :=
 SUITE = $(RUN) -m tools.run_tests $@ -- $(PYTEST_ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help environment demo docs check test test-integration test-recovery test-endurance pythons test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
+.PHONY: help environment demo docs check test test-integration test-recovery test-endurance test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
 
 help: ## say what there is
 	@echo "backstay: make TARGET, where TARGET is one of"
@@ -51,9 +49,6 @@ soak: environment ## generated cases and older releases of etcd, in a random ord
 
 test-endurance: environment ## 400 days of backups, and an hour each of the archive and the store: some hours
 	@$(SUITE)
-
-pythons: environment ## the fast tests on every other Python that is promised and here
-	@$(RUN) -m tools.run_tests pythons
 
 peers: environment ## real etcd releases for the tests, into a cache outside the tree
 	@$(RUN) -m tools.peers.install
@@ -117,5 +112,5 @@ lock: environment ## requirements/*.lock from pyproject.toml
 	@$(RUN) -m tools.lock_dependencies
 
 clean: ## remove what make has made here (the cache of peers stays)
-	@rm -rf .venv .venv-demo .venv-docs .venv-3.* .venv*.lock build .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
+	@rm -rf .venv .venv-demo .venv-docs .venv*.lock build .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
 	@find src tests tools -name __pycache__ -type d -prune -exec rm -rf {} +

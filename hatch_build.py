@@ -25,7 +25,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 EXTENSION = "_native.abi3.so"
 ABSENT = "native_absent.txt"
-TAG = "cp311-abi3"
+TAG = "cp315-abi3"
 CACHE = "BACKSTAY_NATIVE_CACHE"
 TARGET = "CARGO_BUILD_TARGET"
 OLDEST_GLIBC = 17

@@ -99,7 +99,7 @@ def processor_seconds(process_id: int) -> float:
     """What a process has used, with those that it started, also when they have ended."""
     try:
         text = Path(f"/proc/{process_id}/stat").read_text(encoding="utf-8")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0.0
     used = sum(map(int, text.rpartition(")")[2].split()[11:15])) / _TICKS  # user, system, and both of ended children
     return used + sum(map(processor_seconds, _children(process_id)))
@@ -119,7 +119,7 @@ def own_memory(process_id: int) -> tuple[int, int]:
     """Private and mapped bytes of one process."""
     try:
         text = Path(f"/proc/{process_id}/status").read_text(encoding="ascii")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0, 0
     fields = dict(line.split(":", 1) for line in text.splitlines() if line.startswith("Rss"))
     sizes = {name: int(value.split()[0]) * 1024 for name, value in fields.items()}

@@ -7,8 +7,6 @@ import subprocess
 import tarfile
 from pathlib import Path
 
-from tools.tar_files import extract_all
-
 ROOT = Path(__file__).resolve().parents[1]
 
 
@@ -16,4 +14,4 @@ def export_commit(commit: str, directory: Path) -> None:
     """Write all files of `commit` into `directory`."""
     packed = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
     with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
-        extract_all(archive, directory)
+        archive.extractall(directory)

@@ -1,6 +1,6 @@
 """Write `requirements/*.lock` from `pyproject.toml`: `make lock`. Needs the registry; run when a dependency changes.
 
-The locks hold for every Python and platform that we promise, and name no registry: whoever installs uses their own.
+The locks hold for every platform that we promise, and name no registry: whoever installs uses their own.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ ROOT = Path(__file__).resolve().parent.parent
 HEADER = "# Made by `make lock` from pyproject.toml: do not edit.{purpose}\n"
 COMMON = (
     "--universal",
-    "--python-version=3.11",
+    "--python-version=3.15",
     "--generate-hashes",
     "--no-emit-index-url",
     "--no-annotate",
@@ -31,10 +31,6 @@ LOCKS: dict[str, tuple[str, tuple[str, ...]]] = {
     "dev.lock": (
         " base.lock and what the checks need.",
         ("pyproject.toml", "--group=dev", "--constraint=requirements/base.lock"),
-    ),
-    "oldest.lock": (
-        " The oldest dependencies that we promise to work with, extras included.",
-        ("pyproject.toml", "--all-extras", "--resolution=lowest-direct"),
     ),
     "docs.lock": (" What `make docs` needs: in an environment of its own.", ("--group=pyproject.toml:docs",)),
     "foreign-clients.lock": (

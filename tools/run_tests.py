@@ -1,8 +1,7 @@
-"""Run the checks and the tests, stage by stage: `make check`, `make lint`, `make pythons`, and the suites of `tools/suites.py`.
+"""Run the checks and the tests, stage by stage: `make check`, `make lint`, and the suites of `tools/suites.py`.
 
 The first stage that fails ends the run, and the last lines say which it was, what ran, and what could not. Arguments
-after `--` go to pytest. `make pythons` runs the fast tests on the other Pythons of this machine, one of them with the oldest
-dependencies that we promise to work with.
+after `--` go to pytest.
 """
 
 from __future__ import annotations
@@ -27,14 +26,7 @@ from tools.suites import CLUSTER, ENDURANCE, INTEGRATION, KUBERNETES, LABS, RECO
 ROOT = Path(__file__).resolve().parent.parent
 PYTHON = sys.executable
 PROGRAMS = Path(PYTHON).parent
-OTHER_PYTHONS = {
-    "3.12": ["requirements/dev.lock", "requirements/oldest.lock"],
-    "3.13": ["requirements/dev.lock"],
-    "3.14": ["requirements/dev.lock"],
-    "3.15": ["requirements/dev.lock"],
-}
-FAST_SUITES = ("tests/unit", "tests/contract", "tests/cli")
-COMMANDS = ("check", "lint", "pythons", *SUITES)
+COMMANDS = ("check", "lint", *SUITES)
 FILES_PER_WORKER = 4  # for fewer, starting a worker takes longer than the tests
 SOAK_MINUTES = 30
 MOST_CORES = 8
@@ -84,8 +76,6 @@ def main(arguments: list[str]) -> int:
             return 2
     if command == "lint":
         stages.append(together(lint_stages() + rust_stages(RUST_LINTERS, notes)))
-    if command == "pythons":
-        stages += other_python_stages(notes)
     if command in SUITES:
         stages += suite_stages(SUITES[command], extra, notes)
     return run_stages(stages, notes)
@@ -103,12 +93,12 @@ def suite_stages(suite: Suite, extra: list[str], notes: list[str]) -> list[Stage
     options = [f"--suite={suite.name}", *SCHEDULING[suite]]
     if suite is TEST:
         others = [each.command for each in SUITES.values() if each is not TEST]
-        notes.append(f"these did not run: {', '.join(['make lint', *others, 'make pythons'])}")
+        notes.append(f"these did not run: {', '.join(['make lint', *others])}")
     if suite is INTEGRATION:
         stages += rust_stages(RUST_TESTS, notes)
     if suite is SOAK:
         options += soak_options(notes)
-    return [*stages, ("pytest", partial(pytest, PYTHON, [], [*options, *extra]))]
+    return [*stages, ("pytest", partial(pytest, [], [*options, *extra]))]
 
 
 def soak_options(notes: list[str]) -> list[str]:
@@ -165,7 +155,7 @@ def check_stages(changed: list[str], extra: list[str], notes: list[str]) -> list
     notes.append(f"changed files: {len(changed)}; files with their unit tests: {len(tests)}; `make test` runs more")
     if tests:
         workers = min(len(tests) // FILES_PER_WORKER, CORES)
-        stages.append(("pytest", partial(pytest, PYTHON, tests, ["-q", f"-n{workers}", *extra])))
+        stages.append(("pytest", partial(pytest, tests, ["-q", f"-n{workers}", *extra])))
     return stages
 
 
@@ -198,54 +188,9 @@ def rust_stages(wanted: dict[str, tuple[str, list[str]]], notes: list[str]) -> l
     return stages
 
 
-def other_python_stages(notes: list[str]) -> list[Stage]:
-    """Suites on every other Python that we promise and this machine has; what it has not goes into `notes`."""
-    own = f"{sys.version_info.major}.{sys.version_info.minor}"
-    stages: list[Stage] = []
-    suites = [suite for suite in FAST_SUITES if any((ROOT / suite).glob("**/test_*.py"))]
-    for version, locks in OTHER_PYTHONS.items():
-        if version == own:
-            continue
-        python = find_python(version)
-        if python is None:
-            notes.append(f"Python {version} is not on this machine: nothing ran on it")
-        elif suites:
-            with_oldest = " with the oldest dependencies" if len(locks) > 1 else ""
-            stage = partial(on_other_python, version, python, locks, suites)
-            stages.append((f"Python {version}{with_oldest}", stage))
-    return stages
-
-
-def find_python(version: str) -> str | None:
-    """The interpreter of a version: from PATH, or from pyenv's versions, only if it really answers that version."""
-    candidates = [shutil.which(f"python{version}")]
-    if pyenv := os.environ.get("PYENV_ROOT") or shutil.which("pyenv"):
-        versions = Path(pyenv if Path(pyenv).is_dir() else Path(pyenv).resolve().parent.parent) / "versions"
-    else:
-        versions = Path("~/.pyenv/versions").expanduser()
-    candidates += [str(path) for path in sorted(versions.glob(f"{version}.*/bin/python{version}"))]
-    for candidate in candidates:
-        if candidate is None:
-            continue
-        question = "import sys; print('%d.%d' % sys.version_info[:2], sys.executable)"
-        answer = subprocess.run([candidate, "-c", question], capture_output=True, text=True, check=False)
-        if answer.returncode == 0 and answer.stdout.split(maxsplit=1)[0] == version:
-            return answer.stdout.split(maxsplit=1)[1].strip()
-    return None
-
-
-def on_other_python(version: str, python: str, locks: list[str], suites: list[str]) -> int:
-    """Suites in an environment of that Python."""
-    directory = f".venv-{version}"
-    setup = [PYTHON, str(ROOT / "tools" / "setup_environment.py"), "--directory", directory, "--python", python]
-    for lock in locks:
-        setup += ["--lock", lock]
-    return run(setup) or pytest(str(ROOT / directory / "bin" / "python"), suites, ["-q", *WHOLE_FILES])
-
-
-def pytest(python: str, paths: list[str], options: list[str]) -> int:
+def pytest(paths: list[str], options: list[str]) -> int:
     """One pytest run. Of two options that contradict each other, the later one wins: `-n0` runs without workers."""
-    return run([python, "-m", "pytest", *paths, *options])
+    return run([PYTHON, "-m", "pytest", *paths, *options])
 
 
 def program(name: str) -> str:

@@ -5,7 +5,7 @@ holds the hashes of all that went into it: of the dependencies, and of the proje
 agrees is not done again, and nothing is said. What cargo compiled is kept for all clones, in the
 user's cache directory.
 
-    python3 tools/setup_environment.py [--directory .venv] [--python python3.12] [--lock requirements/dev.lock ...]
+    python3 tools/setup_environment.py [--directory .venv] [--python python3.15] [--lock requirements/dev.lock ...]
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-OLDEST_PYTHON = (3, 11)
+OLDEST_PYTHON = (3, 15)
 STAMP = "backstay-stamp"
 ABSENT = ROOT / "src" / "backstay" / "native_absent.txt"
 """Where an editable installation without the Rust extension says why."""
@@ -35,7 +35,7 @@ class SetupFailed(Exception):
 def main(arguments: list[str]) -> int:
     """Make or complete one environment; returns the exit status."""
     if sys.version_info < OLDEST_PYTHON:
-        sys.stderr.write(f"setup: Python 3.11 or newer is needed, not {sys.version.split()[0]}: make PYTHON=...\n")
+        sys.stderr.write(f"setup: Python 3.15 or newer is needed, not {sys.version.split()[0]}: make PYTHON=...\n")
         return 2
     parser = argparse.ArgumentParser(description="Make the project's virtual environment.")
     parser.add_argument("--directory", default=".venv", help="where, below the project")

@@ -2,7 +2,7 @@
 
     python standalone_reader.py DIRECTORY OUTPUT.db [--identity FILE] [--at latest|LINEAGE-SEQUENCE]
 
-DIRECTORY is a local copy. `pip install cryptography backports.zstd`. Understood by docs/formats/repository.md alone.
+DIRECTORY is a local copy. `pip install cryptography`. Understood by docs/formats/repository.md alone.
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ from __future__ import annotations
 import argparse
 import base64
 import hashlib
-import importlib
 import json
 import re
 import struct
 import sys
 from collections.abc import Iterator
+from compression import zstd
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -27,7 +27,6 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-zstd: Any = importlib.import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
 BRANCH, LEAF, CLASSES = 1, 2, ("base", "state", "history", "log", "entries", "merged", "manifest", "companions")
 UNREADABLE = (FileNotFoundError, ValueError, KeyError, InvalidSignature)
 Fields = dict[str, Any]

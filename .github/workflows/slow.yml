@@ -40,35 +40,15 @@ jobs:
       - uses: ./.github/actions/setup
       - run: make ${{ matrix.target }} ${{ matrix.arguments }}
 
-  pythons:
-    name: make pythons
-    runs-on: ubuntu-24.04
-    timeout-minutes: 150
-    steps:
-      - uses: actions/checkout@v7
-        with:
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: actions/setup-python@v7
-        with:
-          python-version: |
-            3.15
-            3.14
-            3.13
-            3.12
-            3.11
-      - run: make peers pythons
-
   oldest-rust:
-    name: Rust 1.85
+    name: Rust 1.94
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: rust:1.85-bookworm # rust-version in native/Cargo.toml
+      image: rust:1.94-bookworm # rust-version in native/Cargo.toml
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - run: apt-get -qq update && apt-get -qq install --no-install-recommends python3
-      - run: cargo check --locked && cargo test --locked --no-default-features
+      - run: PYO3_NO_PYTHON=1 cargo check --locked && cargo test --locked --no-default-features
         working-directory: native

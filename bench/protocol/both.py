@@ -99,7 +99,7 @@ def is_healthy(port: int, *, is_secure: bool = False, seconds: float = 5) -> boo
     try:
         connection.request("GET", "/health")
         return connection.getresponse().status == 200
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False
     finally:
         connection.close()

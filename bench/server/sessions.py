@@ -23,7 +23,7 @@ from bench.server.load import Figures
 from bench.server.sides import Served, Side
 from bench.stores import Store
 
-Measured: TypeAlias = Generator[tuple[str, Figures], None, None]
+Measured: TypeAlias = Generator[tuple[str, Figures]]
 
 STREAMS = ((16, 1), (64, 1), (256, 1), (16, 16), (64, 16), (256, 16))
 """(all streams, connections that they are spread over)."""

@@ -15,7 +15,7 @@ from collections.abc import Callable, ItemsView, Iterator, Mapping, Sequence, Va
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from backstay.kube.objects import Choice, Objects, Settings, open_objects
 from backstay.kube.release import Release
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
 
 _EVERYTHING = Selection()
 _Path = str | Path
-_T = TypeVar("_T")
 
 
 class Version(NamedTuple):
@@ -146,7 +145,7 @@ class Backup(Closing, Mapping[str, JsonObject]):
     def _read(self) -> Iterator[tuple[str, JsonObject]]:
         return self._held((key_text(obj.key), _shown(obj)) for obj in self._objects.objects())
 
-    def _held(self, found: Iterator[_T]) -> Iterator[_T]:
+    def _held[T](self, found: Iterator[T]) -> Iterator[T]:
         """Yield from `found` while keeping this backup open: the caller may have no other reference to it."""
         yield from found
 

@@ -18,7 +18,6 @@ from backstay.testing import Etcd
 from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.server.encrypted_store import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
 from tests.support.services.kms_plugin import running_plugin
-from tools.tar_files import extract_all
 
 pytestmark = pytest.mark.slow
 
@@ -101,7 +100,7 @@ def test_status_and_kit_name_the_keys_that_a_backup_needs(tmp_path: Path, capsys
     cli = RepositoryCli(tmp_path, capsys)
     cli.found()
     with tarfile.open(GOLDEN / "data.tar.gz") as packed:
-        extract_all(packed, tmp_path / "data")
+        packed.extractall(tmp_path / "data")
     assert cli.run("backup", cli.place, "--from", tmp_path / "data") == 0, cli.err
     for command in ("status", "kit", "show"):
         cli.run(command, cli.place, "-i", cli.key)
@@ -135,7 +134,7 @@ def test_a_restore_and_a_drill_name_the_key_and_suggest_no_real_etcd(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with tarfile.open(GOLDEN / "data.tar.gz") as packed:
-        extract_all(packed, tmp_path / "data")
+        packed.extractall(tmp_path / "data")
     cli, name = RepositoryCli(tmp_path, capsys), key_name(GOLDEN / "store.keys")
     cli.found()
     cli.json("backup", cli.place, "--from", tmp_path / "data")

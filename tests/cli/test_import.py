@@ -12,13 +12,13 @@ import shutil
 import subprocess
 import threading
 import zipfile
+from compression import zstd
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import pyrage
 import pytest
-from backports import zstd
 
 from backstay import errors
 from backstay.backups.create import importer as importing

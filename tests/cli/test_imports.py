@@ -20,7 +20,7 @@ HEAVY = ("grpc", "rich", "cryptography", "nacl", "yaml", "google", "asyncio", "b
 EVERY_COMMAND = "click .cli .durable .errors .formats .moved .repository .resolve .runtime .snapshot .telemetry .text"
 CHECKSUMS = "google_crc32c ._native"
 CLIENT = ".etcd .https google hpack"
-REPOSITORY = ".backups .blobs .crypto .sources cryptography pyrage backports"
+REPOSITORY = ".backups .blobs .crypto .sources cryptography pyrage"
 OWNER = ".host .etcd .https"
 """To find the user that etcd runs as, root looks for the installation."""
 MAY_LOAD = {

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 import pytest
 
@@ -28,8 +27,6 @@ from backstay.etcd.services.maintenance import DowngradeAction
 from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, free_ports
 from tests.support.harness import peers
 from tests.support.harness.peers import Peer
-
-Changed = TypeVar("Changed")
 
 
 @pytest.fixture(scope="module", params=peers.each_release(), ids=lambda version: f"etcd-{version}")
@@ -244,7 +241,7 @@ def test_a_snapshot_streams_whole_with_its_hash_last(client: Client) -> None:
     assert sum(len(chunk.blob) for chunk in chunks[:-1]) == chunks[0].remaining_bytes + len(chunks[0].blob)
 
 
-def patiently(change: Callable[[], Changed]) -> Changed:
+def patiently[Changed](change: Callable[[], Changed]) -> Changed:
     """The outcome of a change of the members. On 3.5.1 one that follows another at once was seen to get no answer now and then
     (raft may drop a change while another is not applied; not proven here), and an answer when asked again.
     """

@@ -25,7 +25,6 @@ from tests.support.harness.peers import Peer
 from tests.support.hosts import image_stores
 from tests.support.hosts.image_stores import STORES, Layer
 from tests.support.samples import golden
-from tools.tar_files import extract_all
 
 OWN = "mirror.example/k8s/etcd:3.5.15-0"
 ETCD = "usr/local/bin/etcd"
@@ -136,7 +135,7 @@ def test_the_images_of_cri_o_are_found_where_its_settings_put_them(path: str, te
 def test_the_files_of_a_real_containerd_are_understood(tmp_path: Path) -> None:
     """The archive has the databases, manifests and configurations of a node of `make test-cluster`, without the layers."""
     with tarfile.open(Path(__file__).parents[1] / "data/containerd-1.6.20.tar.xz") as archive:
-        extract_all(archive, tmp_path)
+        archive.extractall(tmp_path)
     with_manifest(tmp_path, "images.invalid/etcd:3.5.35-0")
     for number in range(1, 6):
         layer = tmp_path / f"var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots/{number}/fs"

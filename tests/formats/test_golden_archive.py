@@ -14,7 +14,6 @@ from backstay.sources import Selection
 from backstay.sources.open import open_direct
 from backstay.testing import Etcd
 from tests.support.commands.repository_cli import RepositoryCli
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"
 SPAN_FIELDS = {"cluster", "first_revision", "from", "hole_until", "last_revision", "lineage", "to"}
@@ -26,7 +25,7 @@ class GoldenDesk(RepositoryCli):
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str], name: str) -> None:
         super().__init__(directory, capsys)
         with tarfile.open(GOLDEN / f"{name}.tar.xz") as packed:
-            extract_all(packed, directory)
+            packed.extractall(directory)
         self.expected: dict[str, Any] = json.loads((directory / "expected.json").read_text())
 
     def assert_restores(self, at: str, revision: int | str) -> None:

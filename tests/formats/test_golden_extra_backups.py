@@ -17,7 +17,6 @@ from backstay.backups.plain.destination import is_extra_file
 from backstay.host.manual import saved_etcds
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.samples.golden_extra_backups import HOSTS, START
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data/hosts/extra-backups-96b878ad.tar.xz"
 WRITTEN_IN = "/tmp/golden/extra"
@@ -28,7 +27,7 @@ REPOSITORIES = ("format-1", "format-2")
 def golden(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("golden")
     with tarfile.open(GOLDEN) as archive:
-        extract_all(archive, directory)
+        archive.extractall(directory)
     return directory
 
 

@@ -12,7 +12,6 @@ import pytest
 from tests.support.backups.sample_repository import small_history
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.samples.golden_host import ROUNDS, go_on
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "host-6084967.tar.xz"
 
@@ -22,7 +21,7 @@ class GoldenHostCli(RepositoryCli):
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
         with tarfile.open(GOLDEN) as archive:
-            extract_all(archive, directory)
+            archive.extractall(directory)
         (directory / "new").mkdir()
         super().__init__(directory / "new", capsys)
         self.place, self.copy = directory / "place", directory / "copy"

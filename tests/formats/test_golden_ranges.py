@@ -16,7 +16,6 @@ from backstay.repository.points import key_reader
 from backstay.repository.repository import open_repository
 from backstay.sources.repository.open import open_state
 from tests.support.backups.ranged_reads import assert_ranges_equal_the_whole
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"
 REPOSITORIES = [
@@ -34,7 +33,7 @@ def test_ranges_equal_the_whole_in_every_backup_and_moment(
 ) -> None:
     monkeypatch.setattr(key_reader, "_SMALL_BYTES", 0)  # so that the extension checks each pass
     with tarfile.open(GOLDEN / f"{name}.tar.xz") as archive:
-        extract_all(archive, tmp_path)
+        archive.extractall(tmp_path)
     identities = read_identities((tmp_path / identity).read_text(), identity)
     repository = open_repository(LocalStore(tmp_path / folder), identities)
     points = read_catalogue(repository).points

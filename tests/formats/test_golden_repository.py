@@ -22,7 +22,6 @@ from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import entropy_of
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"
 KINDS = {"backup", "expiry", "merge", "sweep"}
@@ -33,7 +32,7 @@ FORMATS = {"format-1": KINDS, "format-1-faded": KINDS | {"fade"}, "format-2": KI
 def unpacked(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp(request.param)
     with tarfile.open(GOLDEN / f"{request.param}.tar.xz") as archive:
-        extract_all(archive, place)
+        archive.extractall(place)
     return place
 
 

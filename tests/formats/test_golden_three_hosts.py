@@ -26,7 +26,6 @@ from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import open_file
 from tests.support.commands.repository_cli import RepositoryCli
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "hosts"
 FIRST_NIGHT = {"5e986bcf": 26, "8964bb91": 28, "a9cc21ad": 29, "888cf94b": 30, "96b878ad": 31, "0191edaa": 32}
@@ -42,7 +41,7 @@ def release(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def golden(release: str, tmp_path: Path) -> Path:
     with tarfile.open(GOLDEN / f"three-hosts-{release}.tar.xz") as archive:
-        extract_all(archive, tmp_path / "golden")
+        archive.extractall(tmp_path / "golden")
     return tmp_path / "golden"
 
 

@@ -15,7 +15,6 @@ import pytest
 
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.samples.golden_timer_archive import COUNTER, HOSTS
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data/hosts/timer-archive-0191edaa.tar.xz"
 WRITTEN_IN = "/tmp/golden/timer"
@@ -25,7 +24,7 @@ WRITTEN_IN = "/tmp/golden/timer"
 def golden(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("golden")
     with tarfile.open(GOLDEN) as archive:
-        extract_all(archive, directory)
+        archive.extractall(directory)
     return directory
 
 

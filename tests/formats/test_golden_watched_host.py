@@ -15,7 +15,6 @@ from backstay.history.deletion_files import DeletionFiles
 from backstay.history.fingerprint import key_hash
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.samples.golden_watched_host import DELETED
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data/hosts/watched-host-888cf94b.tar.xz"
 
@@ -23,7 +22,7 @@ GOLDEN = Path(__file__).resolve().parents[1] / "data/hosts/watched-host-888cf94b
 @pytest.fixture
 def golden(tmp_path: Path) -> Path:
     with tarfile.open(GOLDEN) as archive:
-        extract_all(archive, tmp_path / "golden")
+        archive.extractall(tmp_path / "golden")
     return tmp_path / "golden"
 
 

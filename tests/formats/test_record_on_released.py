@@ -17,7 +17,6 @@ from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.samples.golden_host import ALLOWED, MARKING
 from tests.support.samples.golden_record import ENTRIES
 from tests.support.samples.released_program import RELEASES, ReleasedProgram
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "record.tar.xz"
 
@@ -28,7 +27,7 @@ def records_in(place: Path) -> dict[str, Record]:
 
 def test_the_golden_record_has_every_entry_once(tmp_path: Path) -> None:
     with tarfile.open(GOLDEN) as archive:
-        extract_all(archive, tmp_path)
+        archive.extractall(tmp_path)
     assert records_in(tmp_path / "place") == {"prod": Record(ENTRIES)}
 
 

@@ -13,7 +13,6 @@ from tests.support.backups.sample_repository import small_history
 from tests.support.commands.repository_cli import RepositoryCli, files_in, forget_daily_keys
 from tests.support.samples.adopted_repository import golden_host, restored_hashes
 from tests.support.samples.released_program import RELEASES, ROOT, ReleasedProgram
-from tools.tar_files import extract_all
 
 REPLACED = ROOT / "tests/data/repository/replaced-kit.tar.xz"
 GOLDEN = sorted(
@@ -45,7 +44,7 @@ def test_the_golden_replacement_opens_only_with_the_new_keys(
 ) -> None:
     cli = RepositoryCli(tmp_path, capsys)
     with tarfile.open(REPLACED) as packed:
-        extract_all(packed, tmp_path)
+        packed.extractall(tmp_path)
     assert len(restored_hashes(cli, cli.place)) == 2
     assert [one["last_proven"] for one in cli.json("recipient", "list", cli.place)] == [None, None]
     cli.json("verify", cli.place, "--all", "--level", "rebuilt", "-i", cli.kit)

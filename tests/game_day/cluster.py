@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import trustme
 
@@ -30,7 +29,6 @@ _ELECTION_SECONDS, _MINORITY_SECONDS = 20.0, 4.0
 """How long to wait for an etcd that neither serves nor ends: if a majority runs, and if not."""
 _LEASE_SECONDS = 365 * 86_400
 """Longer than any game, because `recover` drops a lease that is shorter than the age of its source."""
-_Answer = TypeVar("_Answer")
 
 
 @dataclass(kw_only=True)
@@ -202,7 +200,7 @@ class Cluster:
             self.disks[host].before_deletion = EMPTY
 
 
-def retried(request: Callable[[], _Answer]) -> _Answer:
+def retried[Answer](request: Callable[[], Answer]) -> Answer:
     """etcd refuses requests while it starts, and during elections."""
     deadline = time.monotonic() + WAIT_SECONDS
     while time.monotonic() < deadline:

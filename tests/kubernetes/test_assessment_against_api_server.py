@@ -29,7 +29,7 @@ def api_of(plane: ControlPlane) -> KubernetesApi:
     def answers() -> bool:
         try:
             return bool(api.read("/api/v1/namespaces/kube-system"))
-        except (OSError, Refused):
+        except OSError, Refused:
             return False
 
     plane.wait_for(answers, "the API server does not answer")

@@ -29,7 +29,6 @@ from tools.image.root import LIBRARIES, OWN_MACHINE, PYTHON
 from tools.peers.sources import Unavailable, download_debian, unpack_debian
 from tools.release.compilers import install_compilers
 from tools.release.names import ROOT
-from tools.tar_files import extract_all
 
 
 @pytest.fixture(scope="module")
@@ -79,7 +78,7 @@ def test_the_archive_on_a_host_with_an_older_c_library_and_no_python(
     host = copied_host("bullseye", place)
     assert not list((host.root / "usr/bin").glob("python*"))
     with tarfile.open(release.file("backstay-*-linux-DEBIAN.tar.gz")) as packed:
-        extract_all(packed, host.root / "opt", "tar")
+        packed.extractall(host.root / "opt", filter="tar")
     (program,) = (host.root / "opt").glob("backstay-*/backstay")
     backstay = partial(host.run, f"/{program.relative_to(host.root)}")
     saves_verifies_and_restores(backstay, host.root / "srv", etcd, release.version)
@@ -115,7 +114,7 @@ def test_the_wheel(tool: str, release: Release, etcd: EtcdProcess, place: Path) 
 
 def test_the_files_of_the_image_as_its_own_user(release: Release, etcd: EtcdProcess, place: Path) -> None:
     with tarfile.open(release.file("*-image.tar")) as packed:
-        extract_all(packed, place / "layout")
+        packed.extractall(place / "layout")
     root = place / "root"
     config = unpack_layout(place / "layout", root)["config"]
     work = root / "tmp/work"
@@ -150,7 +149,7 @@ def test_the_archive_for_arm64_in_an_emulator(release: Release, etcd: EtcdProces
         pytest.skip(f"{NOT_FOUND}{problem}")
     unpack_debian(package, place / "emulator")
     with tarfile.open(release.file("backstay-*-linux-arm64.tar.gz")) as packed:
-        extract_all(packed, place, "tar")
+        packed.extractall(place, filter="tar")
     (tree,) = place.glob("backstay-*-linux-arm64")
     libraries = ":".join(str(tree / each.format(machine)) for each in LIBRARIES)
     loader = [tree / "lib/ld-linux-aarch64.so.1", "--argv0", tree / "usr/bin/python", "--library-path", libraries]

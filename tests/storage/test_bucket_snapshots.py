@@ -5,9 +5,9 @@ from __future__ import annotations
 import hashlib
 import io
 import json
-import sys
 import zipfile
 from collections.abc import Iterator
+from compression import zstd
 from contextlib import closing
 from pathlib import Path
 from urllib.parse import quote
@@ -24,11 +24,6 @@ from tests.support.harness import peers
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.services.blob_servers import S3Server, SftpServer
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 K3S = "etcd/on-demand-node1-1733022900"
 RKE2 = "etcd/etcd-snapshot-node1-1733026500.zip"

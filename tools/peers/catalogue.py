@@ -215,5 +215,5 @@ def recorded_reasons(cache: Path) -> dict[str, str]:
     try:
         report = json.loads((cache / "report.json").read_text(encoding="utf-8"))
         return {str(peer["version"]): str(peer["reason"]) for peer in report["peers"] if not peer["ready"]}
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return {}

@@ -19,7 +19,7 @@ def described(thing: Callable[..., object]) -> str:
     """`(source, *, at=...)`: names, kinds and whether there is a default; neither types nor the defaults themselves."""
     try:
         signature = inspect.signature(thing)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return VALUE  # written in C, and without a text about its parameters
     bare = [
         each.replace(annotation=Parameter.empty, default=each.default if each.default is Parameter.empty else ...)

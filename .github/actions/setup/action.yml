@@ -17,6 +17,11 @@ runs:
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
+    - name: Install Python, which is too old in Debian 12
+      shell: bash
+      run: |
+        micromamba create --yes --quiet --prefix /opt/python --channel conda-forge "python=$(cat .python-version)"
+        ln -s "/opt/python/bin/python$(cat .python-version)" /usr/local/bin/
     - uses: actions/cache@v6
       with:
         path: ~/.cache/backstay/peers

@@ -221,7 +221,7 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
     until = (clock.now() + timedelta(seconds=offset + seconds + 1)).replace(microsecond=0)
     try:
         store.lock(name, until)
-    except (errors.LockUnsupported, errors.StorageDenied):
+    except errors.LockUnsupported, errors.StorageDenied:
         return Answer.NO
     probed = Answer.YES
     try:
@@ -233,7 +233,7 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
         )
         store.put(name, b"again", create_only=False)
         probed = Answer.NO
-    except (errors.BlobLocked, errors.StorageDenied):
+    except errors.BlobLocked, errors.StorageDenied:
         pass
     clock.sleep(max(0.0, (until - clock.now()).total_seconds() - offset) + 1)
     return probed

@@ -36,7 +36,7 @@ Content: TypeAlias = Bytes | Iterator[bytes] | Callable[[], Iterator[bytes]]
 Only bytes and a function can be sent again after a failure. `put` does not catch an exception of the stream.
 """
 
-Chunks: TypeAlias = Generator[bytes, None, None]
+Chunks: TypeAlias = Generator[bytes]
 
 
 class Blob(NamedTuple):

@@ -133,7 +133,7 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
         text = "\n".join((text, *(f"  note: {remark}" for remark in remarks(invocation.environment, kind))))
     try:
         sys.stdout.flush()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         _forget_standard_output()  # The output is lost anyway; the error is more important.
     with contextlib.suppress(OSError):  # If stderr is closed, the exit status still reports the error.
         click.echo(text if as_json else for_terminal(text, invocation.environment), err=True)
@@ -145,7 +145,7 @@ def _complete(root: command_groups.LazyGroup, instruction: str, invocation: Invo
 
     try:
         return shell_complete(root, {"obj": invocation}, NAME, COMPLETION_VARIABLE, instruction)
-    except (Exception, KeyboardInterrupt):  # any error: a message would appear inside the line that the user types
+    except Exception, KeyboardInterrupt:  # any error: a message would appear inside the line that the user types
         return 1
 
 
@@ -153,7 +153,7 @@ def _forget_standard_output() -> None:
     """Redirect stdout to /dev/null, so that the interpreter's last flush does not fail."""
     try:
         descriptor = sys.stdout.fileno()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return  # Not a real file, as in tests.
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, descriptor)

@@ -12,7 +12,7 @@ import importlib
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import takewhile
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from click.shell_completion import CompletionItem
@@ -206,9 +206,6 @@ class EtcdCommand(Command):
         self.statuses = etcd_statuses(failure=failure, bad_arguments=bad_arguments, interrupted=interrupted)
 
 
-EtcdCommandType = TypeVar("EtcdCommandType", bound=EtcdCommand)
-
-
 def command_of(cls: type[Command], *, examples: str) -> Callable[[CommandBody], Command]:
     """Turn a function into a command of the class `cls`. `examples` are command lines, which the help shows unchanged."""
     return click.command(cls=cls, epilog=_examples(examples), context_settings=dict(CONTEXT_SETTINGS))
@@ -223,7 +220,7 @@ def etcd_command(
     )
 
 
-def etcd_command_of(
+def etcd_command_of[EtcdCommandType: EtcdCommand](
     cls: type[EtcdCommandType], *, examples: str, failure: int, bad_arguments: int = 128, interrupted: int | None = None
 ) -> Callable[[CommandBody], EtcdCommandType]:
     """Like `etcd_command`, but the command is an instance of `cls`."""

@@ -66,11 +66,6 @@ _UNDECODED = "surrogates not allowed"
 """Part of Python's error message for an argument that is not UTF-8. Only paths may contain such bytes."""
 
 
-def was_interrupted(failure: BaseException) -> bool:
-    """Whether the user pressed Ctrl-C while a class was created. Python 3.11 then raises a `RuntimeError` instead."""
-    return isinstance(failure, RuntimeError) and isinstance(failure.__cause__, KeyboardInterrupt)
-
-
 def describe(failure: BaseException) -> BackstayError:
     """Convert `failure` into a declared error. A defect becomes `errors.UNEXPECTED`."""
     if isinstance(failure, EtcdctlFailure) and isinstance(failure.__cause__, BackstayError):
@@ -81,7 +76,7 @@ def describe(failure: BaseException) -> BackstayError:
         return _usage(failure)
     if isinstance(failure, click.Abort):  # Ctrl-C or Ctrl-D at a prompt; `Call.confirm` raises another error
         return errors.INTERRUPTED.error("the command stopped, because you did not answer its question")
-    if isinstance(failure, KeyboardInterrupt) or was_interrupted(failure):
+    if isinstance(failure, KeyboardInterrupt):
         return errors.INTERRUPTED.error("interrupted", why=str(failure))
     if isinstance(failure, OSError):
         kind = _KIND_BY_ERRNO.get(failure.errno or 0, errors.INPUT_OUTPUT)

@@ -80,5 +80,5 @@ def _is_source(ctx: click.Context, word: str) -> bool:
     invocation = ctx.find_object(Invocation)
     try:
         return look_up(location, "", invocation.environment if invocation else {}, Path()) is not None
-    except (errors.BackstayError, OSError):
+    except errors.BackstayError, OSError:
         return False

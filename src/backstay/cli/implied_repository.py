@@ -41,7 +41,7 @@ def _is_implied(name: str, command: str, config: str, environment: Mapping[str, 
         default = default_repository(repositories, "") if repositories else None
         if default is None or name_as_source(default) != name:
             return False
-    except (errors.BackstayError, OSError):
+    except errors.BackstayError, OSError:
         return False
     return command in READING_ONE_COPY or len(default.configuration.repositories) == 1
 

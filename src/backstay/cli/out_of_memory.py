@@ -29,6 +29,6 @@ def memory_limit() -> int | None:
     found = [limit for limit in limits if limit != resource.RLIM_INFINITY]
     try:
         text = _GROUP.read_text(encoding="ascii").strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         text = ""
     return min([*found, *([int(text)] if text.isdecimal() else [])], default=None)

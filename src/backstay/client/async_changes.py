@@ -8,7 +8,7 @@ import time
 from collections import deque
 from collections.abc import AsyncIterator
 from types import TracebackType
-from typing import AnyStr, Generic, Self
+from typing import Self
 
 from backstay.client.values import Change, change_of
 from backstay.etcd.asynchronous import AsyncClient
@@ -21,7 +21,7 @@ _EVENT_COST = 300
 _READER_CHECK_SECONDS = 10.0
 
 
-class AsyncChanges(Generic[AnyStr], AsyncIterator[Change[AnyStr]]):
+class AsyncChanges[AnyStr: (bytes, str)](AsyncIterator[Change[AnyStr]]):
     """Every change of some keys exactly once, also across failures of members. The iteration ends only after `close`.
 
     If no change comes within `timeout` seconds, the iteration raises `WaitTimeout`; the program may then go on iterating.

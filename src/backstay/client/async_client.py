@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
-from typing import Any, AnyStr, overload
+from typing import Any, overload
 
 from backstay.client.async_changes import AsyncChanges
 from backstay.client.async_keys import AsyncKeys
@@ -24,10 +24,14 @@ class AsyncEtcd(AsyncKeys, AsyncClosing):
         self.raw = AsyncClient(options)
 
     @overload
-    def watch(self, name: AnyStr, *, since: int = 0, timeout: float | None = None) -> AsyncChanges[AnyStr]: ...
+    def watch[AnyStr: (bytes, str)](
+        self, name: AnyStr, *, since: int = 0, timeout: float | None = None
+    ) -> AsyncChanges[AnyStr]: ...
 
     @overload
-    def watch(self, *, prefix: AnyStr, since: int = 0, timeout: float | None = None) -> AsyncChanges[AnyStr]: ...
+    def watch[AnyStr: (bytes, str)](
+        self, *, prefix: AnyStr, since: int = 0, timeout: float | None = None
+    ) -> AsyncChanges[AnyStr]: ...
 
     def watch(
         self, name: Text | None = None, *, prefix: Text | None = None, since: int = 0, timeout: float | None = None
@@ -73,7 +77,7 @@ class AsyncEtcd(AsyncKeys, AsyncClosing):
         _, item = await anext(AsyncLeaders(self.raw, as_bytes(election, "key")))
         return None if item is None else Value.of(item)
 
-    async def observe(self, election: Text) -> AsyncGenerator[Value | None, None]:
+    async def observe(self, election: Text) -> AsyncGenerator[Value | None]:
         """`leader` now, and again whenever it changes."""
         leaders = AsyncLeaders(self.raw, as_bytes(election, "key"))
         try:

@@ -6,7 +6,7 @@ Thread-safe, and a forked child may go on using it. Raises the errors of `backst
 from __future__ import annotations
 
 from collections.abc import Generator
-from typing import Any, AnyStr, overload
+from typing import Any, overload
 
 from backstay.client.changes import Changes
 from backstay.client.keys import Keys
@@ -27,9 +27,13 @@ class Etcd(Keys, Closing):
         self.raw = Client(options)
 
     @overload
-    def watch(self, name: AnyStr, *, since: int = 0, timeout: float | None = None) -> Changes[AnyStr]: ...
+    def watch[AnyStr: (bytes, str)](
+        self, name: AnyStr, *, since: int = 0, timeout: float | None = None
+    ) -> Changes[AnyStr]: ...
     @overload
-    def watch(self, *, prefix: AnyStr, since: int = 0, timeout: float | None = None) -> Changes[AnyStr]: ...
+    def watch[AnyStr: (bytes, str)](
+        self, *, prefix: AnyStr, since: int = 0, timeout: float | None = None
+    ) -> Changes[AnyStr]: ...
     def watch(
         self, name: Text | None = None, *, prefix: Text | None = None, since: int = 0, timeout: float | None = None
     ) -> Any:
@@ -75,7 +79,7 @@ class Etcd(Keys, Closing):
         _, item = next(Leaders(self.raw, as_bytes(election, "key")))
         return None if item is None else Value.of(item)
 
-    def observe(self, election: Text) -> Generator[Value | None, None, None]:  # used by: programs
+    def observe(self, election: Text) -> Generator[Value | None]:  # used by: programs
         """`leader` now, and again whenever it changes."""
         leaders = Leaders(self.raw, as_bytes(election, "key"))
         try:

@@ -7,7 +7,7 @@ is not valid UTF-8 can also be a `str` (`surrogateescape`), and the program can 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any, AnyStr, Generic, Self
+from typing import Any, Self
 
 from backstay.etcd.messages.results import DeleteResult, KeyValue, PutResult, RangeResult, TxnResult
 from backstay.etcd.messages.watch import Event, EventType
@@ -43,7 +43,7 @@ class Value(bytes):
 
 
 @dataclass(frozen=True, slots=True)
-class Change(Generic[AnyStr]):
+class Change[AnyStr: (bytes, str)]:
     """One change of a key. `value` is None if the key was deleted. `previous` is None if the key did not exist before."""
 
     key: AnyStr

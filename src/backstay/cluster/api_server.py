@@ -42,7 +42,7 @@ def serves_kubernetes(etcd: Installation, found: EtcdHost, files: HostFiles) -> 
     """Whether the control plane of this host uses `etcd`, or may use it: through a proxy, or once a wrong address is corrected."""
     try:
         api_server = read_api_server(found, files)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         api_server = None
     if api_server is None:  # a container beside the etcd of a control plane belongs to an application
         return not etcd.container or all(other.container or not other.is_enabled for other in found.found)

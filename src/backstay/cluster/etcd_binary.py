@@ -118,7 +118,7 @@ def probe(path: Path) -> EtcdProgram | None:
             timeout=ANSWER_SECONDS,
             check=False,
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     found = re.search(r"etcd Version: (\d+\.\d+\.\d+)", done.stdout)
     return EtcdProgram(path, found[1], "backstay Version:" in done.stdout) if found else None

@@ -12,7 +12,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from backstay import errors
 from backstay.errors import BackstayError, ErrorKind
@@ -21,8 +20,6 @@ from backstay.etcd.messages.results import Member
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, retry
 from backstay.text.values import MemberId
-
-T = TypeVar("T")
 
 CHANGE_SECONDS = 90.0
 ANSWER_SECONDS = 30.0
@@ -45,7 +42,7 @@ class Membership:
     where: str
     refusal: ErrorKind = errors.CLUSTER_NOT_READY
 
-    def ask(self, request: Callable[[], T]) -> T:
+    def ask[T](self, request: Callable[[], T]) -> T:
         """The answer to a request that is safe to repeat. A cluster is slow while it elects a leader or copies to a learner."""
         return retry(request, self.clock, on=UNANSWERED, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
 

@@ -9,13 +9,10 @@ import contextlib
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from backstay import errors
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import retry, wait_until
-
-T = TypeVar("T")
 
 WITHOUT_LEADER = (errors.DeadlineExceeded, errors.ClusterUnavailable)
 """The errors that a member returns if it cannot reach a majority of the members."""
@@ -62,7 +59,7 @@ def lasts(is_so: Callable[[], bool], clock: Clock, seconds: float | None = None)
     return not wait_until(lambda: not is_so(), clock, timeout=seconds or LASTING_SECONDS, interval=_LOOK_SECONDS)
 
 
-def between_starts(read: Callable[[], T], clock: Clock) -> T:
+def between_starts[T](read: Callable[[], T], clock: Clock) -> T:
     """The result of `read`, which is repeated if etcd interferes: a failing etcd locks and writes its files at each start."""
     for _ in range(_READ_ATTEMPTS - 1):
         with contextlib.suppress(errors.DirectoryInUse, errors.SourceChanged):
@@ -71,6 +68,6 @@ def between_starts(read: Callable[[], T], clock: Clock) -> T:
     return read()
 
 
-def after_election(ask: Callable[[], T], clock: Clock) -> T:
+def after_election[T](ask: Callable[[], T], clock: Clock) -> T:
     """The result of `ask`, which needs a majority. If the leader has just failed, wait until the members elect a new leader."""
     return retry(ask, clock, on=WITHOUT_LEADER, timeout=ELECTION_SECONDS, interval=_POLL_SECONDS)

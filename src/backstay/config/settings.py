@@ -9,11 +9,10 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 Reader = Callable[..., Any]
 Schema = Mapping[str, Any]
-Function = TypeVar("Function", bound=Reader)
 
 _SCHEMAS: dict[Reader, Schema] = {}
 
@@ -30,7 +29,7 @@ class Setting(NamedTuple):
         return _SCHEMAS[self.read]
 
 
-def accepts(schema: Schema) -> Callable[[Function], Function]:
+def accepts[Function: Reader](schema: Schema) -> Callable[[Function], Function]:
     """Give a reader the JSON Schema of its values. The reader may refuse more than the schema does, but not less."""
 
     def register(read: Function) -> Function:

@@ -12,7 +12,6 @@ from collections.abc import Callable, Collection, Sequence
 from datetime import tzinfo
 from enum import Enum
 from pathlib import Path
-from typing import TypeVar
 
 from backstay.backups.agent.alert_receivers import meant_receiver, read_receiver
 from backstay.backups.companions.paths import LAYOUTS
@@ -30,8 +29,6 @@ from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Rule
 from backstay.policy.tiers import BUILT_IN
 from backstay.text.time_zones import read_zone
-
-Value = TypeVar("Value")
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 _SITE_HINT = "the name of a site, such as a data centre"
@@ -498,7 +495,7 @@ def _folded(word: str) -> str:
     return unicodedata.normalize("NFKC", word).strip().casefold()
 
 
-def list_of(value: object, parse: Callable[[str], Value], expected: str) -> tuple[Value, ...]:
+def list_of[Value](value: object, parse: Callable[[str], Value], expected: str) -> tuple[Value, ...]:
     """A list that is not empty and has no duplicates. Raises `Wrongs` if any elements are wrong."""
     if isinstance(value, str):
         parts = ", ".join(f'"{part.strip()}"' for part in value.split(","))

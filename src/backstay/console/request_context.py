@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from datetime import datetime, timedelta
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from backstay import errors
 from backstay.console.backup_list import Backup
@@ -26,7 +26,6 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.selection import choose
 from backstay.resolve.point_in_time import backup_after, dated_revision
 
-_Result = TypeVar("_Result")
 _FOLLOWED_KEYS = 10_000
 _HIDING = frozenset(("get", "search", "history", "diff", "lost", "export"))
 """The commands of `kube` that hide the values of Secrets."""
@@ -241,7 +240,9 @@ class Visit:
             with self.state(first) as earlier, self.state(second) as later:
                 yield earlier, later
 
-    def remembered(self, state: State, compute: Callable[[], _Result], *name: str, without: Sequence[str]) -> _Result:
+    def remembered[Result](
+        self, state: State, compute: Callable[[], Result], *name: str, without: Sequence[str]
+    ) -> Result:
         """The result of a long computation for this address. It does not depend on the values of the query in `without`."""
         target = self.here(**dict.fromkeys(without))
         return self.cache.remembered((*name, target, self.moment.at, state.version), compute)

@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple, TypeAlias
 
 from backstay import errors
 from backstay.console.key_index import Folder, Index
@@ -37,7 +37,6 @@ LIVE_SECONDS = 10.0
 _FEW_KEYS = 10_000
 _LEASES = "leases.coordination.k8s.io"
 NOBODY = Identity("", "", "", "", "", "")
-_Result = TypeVar("_Result")
 _Name: TypeAlias = tuple[str, str, int]
 """Name of the dataset, `at`, and revision."""
 
@@ -151,12 +150,12 @@ class StateCache:
         self._versions = itertools.count(1)
         self._remembered: OrderedDict[tuple[str | int, ...], Any] = OrderedDict()
 
-    def remembered(self, name: tuple[str | int, ...], compute: Callable[[], _Result]) -> _Result:
+    def remembered[Result](self, name: tuple[str | int, ...], compute: Callable[[], Result]) -> Result:
         """The result of a long computation, which is done only once. The last `REMEMBERED` results are kept."""
         with self._lock:
             if name in self._remembered:
                 self._remembered.move_to_end(name)
-                found: _Result = self._remembered[name]
+                found: Result = self._remembered[name]
                 return found
         found = compute()
         with self._lock:

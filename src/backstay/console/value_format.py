@@ -45,7 +45,7 @@ def value_of(item: KeyValue, objects: Objects, *, show_secrets: bool, form: str 
     if form != "text" and text[:1] in "{[" and not is_cut:
         try:
             return Value("JSON", _indented(json.loads(text, parse_float=_exact)))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             pass
     return Value("text", text.split("\n"), is_cut)
 

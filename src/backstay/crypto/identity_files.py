@@ -109,7 +109,7 @@ def _ssh_identity(content: bytes, where: str) -> Any:
         return pyrage.ssh.Identity.from_buffer(written)
     except TypeError:  # how cryptography reports a missing password
         why = "the key has a passphrase"
-    except (ValueError, UnsupportedAlgorithm, pyrage.IdentityError):
+    except ValueError, UnsupportedAlgorithm, pyrage.IdentityError:
         pass
     step = (
         "copy the key file, remove the passphrase of the copy (ssh-keygen has the option -p for that), and specify the copy"

@@ -125,7 +125,7 @@ def is_countersigned(fields: Mapping[str, Any], key: str, signature: str) -> boo
     """Whether `signature` is the `countersignature` of `fields` by the owner of the public `key`."""
     try:
         _public_key(key).verify(bytes.fromhex(signature), _COUNTERSIGNED + _body(fields))
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True
 
@@ -154,7 +154,7 @@ def read_document(
     key, signature = _signature_in(lines[1], where)
     try:
         _public_key(key).verify(signature, _DOMAIN + lines[0])
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         raise errors.SIGNATURE_WRONG.error(f"the signature of `{where}` is wrong", where=where) from None
     return SignedDocument((parse or parse_object)(lines[0], where), key)
 
@@ -169,7 +169,7 @@ def _signature_in(line: bytes, where: str) -> tuple[str, bytes]:
         raise _damaged(where, "the key that signed it is not 64 hex digits")
     try:
         raw = base64.b64decode(signature, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise _damaged(where, "its signature is not base64") from None
     # The line must be exactly as `sign_document` writes it. Otherwise base64 or JSON could be changed without an error.
     if line != _signature_line(key, raw):

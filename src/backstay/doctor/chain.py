@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
-from typing import TypeVar
 
 
 class Link(IntEnum):
@@ -53,10 +52,7 @@ class Fault:
     host: str = ""
 
 
-F = TypeVar("F", bound=Fault)
-
-
-def find_cause(faults: Iterable[F]) -> F | None:
+def find_cause[F: Fault](faults: Iterable[F]) -> F | None:
     """The fault in the deepest broken link that explains those above it; without a broken link, the first risk or delay."""
     ordered = sorted(faults, key=lambda fault: (fault.link, fault.rank))
 

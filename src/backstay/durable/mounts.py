@@ -61,7 +61,7 @@ def mount_of(target: Path | int) -> Mount | None:
     try:
         words = Path(f"/proc/self/fdinfo/{descriptor}").read_text("ascii").split()
         return _mounts(int(time.monotonic())).get(words[words.index("mnt_id:") + 1])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     finally:
         os.close(descriptor)

@@ -13,10 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from typing import NamedTuple, ParamSpec, TypedDict, TypeVar, Unpack
-
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
+from typing import NamedTuple, TypedDict, Unpack
 
 
 class Subjects(TypedDict, total=False):
@@ -117,7 +114,7 @@ def owning_etcd(is_owner: bool) -> AbstractContextManager[None]:
     return typed_in(current_shell()._replace(owns_etcd=is_owner))
 
 
-def with_known_values(function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+def with_known_values[**Arguments, Result](function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
     """`function` for another thread, where it knows what the caller knows now."""
     subjects, shell = known_subjects(), current_shell()
 

@@ -27,6 +27,6 @@ class Unknown:
 Maybe: TypeAlias = T | Unknown
 
 
-def known(facts: Maybe[tuple[T, ...]]) -> tuple[T, ...]:
+def known[T](facts: Maybe[tuple[T, ...]]) -> tuple[T, ...]:
     """The `facts`, or none if they are unknown. Use it to look for evidence, never to conclude that there is none."""
     return () if isinstance(facts, Unknown) else facts

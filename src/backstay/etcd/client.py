@@ -5,9 +5,11 @@ It is thread-safe, but only one thread may use a given watch or snapshot stream;
 
 from __future__ import annotations
 
+from google.protobuf.message import Message
+
 from backstay.etcd.change_stream import ChangeStream  # synchronous only
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
-from backstay.etcd.messages.methods import Method, Request, Response
+from backstay.etcd.messages.methods import Method
 from backstay.etcd.messages.watch import WatchRequest
 from backstay.etcd.services.auth import Auth
 from backstay.etcd.services.cluster import Cluster
@@ -58,7 +60,7 @@ class Client(Closing):
         """Every change from revision `start` on, also after a long backlog. Unlike a watch, it ends with its connection."""
         return ChangeStream(self._caller, start)
 
-    def exchange(
+    def exchange[Request: Message, Response](
         self,
         method: Method[Request, Response],
         request: Request,

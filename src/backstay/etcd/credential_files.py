@@ -29,5 +29,5 @@ def _readable_by_group(path: Path) -> str:
         if not status.st_mode & 0o040:
             return ""
         return grp.getgrgid(status.st_gid).gr_name
-    except (OSError, KeyError):  # a parent directory is unreadable, or the group has no name
+    except OSError, KeyError:  # a parent directory is unreadable, or the group has no name
         return ""

@@ -86,7 +86,7 @@ def serves_reads(options: ConnectionOptions, *, clock: Clock | None = None) -> M
     try:
         with Client(replace(options, credentials=options.credentials.without_login()), clock=clock) as client:
             client.kv.range(_HEALTH_KEY, keys_only=True)
-    except (errors.PermissionDenied, errors.AuthenticationFailed):
+    except errors.PermissionDenied, errors.AuthenticationFailed:
         return True
     except (errors.EndpointTls, errors.CredentialsInvalid, errors.CredentialsUnreadable) as problem:
         return Unknown(what=f"whether {options.endpoints[0]} serves", why=str(problem))
@@ -113,7 +113,7 @@ def _check(client: Client) -> EndpointHealth:
         except errors.PermissionDenied:  # if etcd can refuse the read, it has a quorum, and has caught up
             revision = client.maintenance.status().header.revision
         return EndpointHealth(endpoint, status, client.maintenance.alarms(), read_revision=revision)
-    except (errors.CredentialsUnreadable, errors.CredentialsInvalid):
+    except errors.CredentialsUnreadable, errors.CredentialsInvalid:
         raise  # a problem of this client, not of the endpoint
     except errors.BackstayError as problem:
         return EndpointHealth(endpoint, status, (), problem, revision)

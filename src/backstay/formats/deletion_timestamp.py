@@ -40,7 +40,7 @@ def is_terminating(item: KeyValue) -> bool | None:
         if _FIELD.encode() not in value or not value.lstrip().startswith((b"{", CBOR_MAGIC)):
             return False
         document = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
-    except (FormatError, ValueError, RecursionError):
+    except FormatError, ValueError, RecursionError:
         return unknown
     metadata = document.get("metadata") if isinstance(document, dict) else None
     return isinstance(metadata, dict) and bool(metadata.get(_FIELD))
@@ -65,7 +65,7 @@ def field_managers(value: bytes) -> list[str]:
             return [_first_field(entry, _MANAGER).decode() for entry in entries]
         document: Any = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
         return [str(entry["manager"]) for entry in document["metadata"]["managedFields"]]
-    except (FormatError, ValueError, LookupError, TypeError, RecursionError):
+    except FormatError, ValueError, LookupError, TypeError, RecursionError:
         return []
 
 
@@ -76,7 +76,7 @@ def _timestamp(value: bytes, field: str, path: tuple[int, ...]) -> float | None:
             return datetime.fromtimestamp(int(time[_SECONDS]), UTC).timestamp()
         document: Any = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
         return datetime.fromisoformat(document["metadata"][field]).timestamp()
-    except (FormatError, ValueError, LookupError, TypeError, OverflowError, OSError, RecursionError):
+    except FormatError, ValueError, LookupError, TypeError, OverflowError, OSError, RecursionError:
         return None
 
 

@@ -83,7 +83,7 @@ def decode_recoveries(value: bytes | None) -> tuple[RecoveryRecord, ...]:
     """The records in `value`. A damaged value has none: then nothing counts as given up, and a person is asked again."""
     try:
         return tuple(map(record_from_json, json.loads(value or b"[]")))
-    except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
+    except ValueError, TypeError, KeyError, OverflowError, RecursionError:
         return ()
 
 

@@ -214,7 +214,7 @@ def _old_keys_fit(new: KeyTable, old: KeyTable, revision: int) -> bool:
             continue
         try:
             at = old.hashes.index(key, at) if positions is None else positions[key]
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             return False
         if old.create_revisions[at] != created:
             return False

@@ -39,7 +39,7 @@ class Crictl:
                 for container in found
                 if "-" not in (container.get("labels") or {}).get(_POD_UID, "")
             )
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             return ()
 
     def inspect(self, container: Container) -> str:

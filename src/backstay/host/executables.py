@@ -26,7 +26,7 @@ def trusted_file(path: Path) -> Path | None:
     try:
         resolved = path.resolve(strict=True)
         return resolved if all(_is_protected(part.lstat()) for part in (resolved, *resolved.parents)) else None
-    except (OSError, RuntimeError):
+    except OSError, RuntimeError:
         return None
 
 

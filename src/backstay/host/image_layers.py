@@ -11,19 +11,14 @@ import functools
 import os
 import posixpath
 import stat
-import sys
 import tarfile
 import zlib
 from collections.abc import Iterator, Sequence
+from compression import zstd
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay.host.executables import in_memory
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 _MOST_LINKS = 16
 _ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
@@ -49,7 +44,7 @@ def program_in(layers: Sequence[Path], path: str) -> Path | None:
             return _unpack(entry)
         file = entry.layer / entry.target
         return file if os.access(file, os.X_OK) else _copy_to_memory(file)
-    except (OSError, EOFError, tarfile.TarError, zlib.error, zstd.ZstdError):
+    except OSError, EOFError, tarfile.TarError, zlib.error, zstd.ZstdError:
         return None
 
 

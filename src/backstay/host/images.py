@@ -187,7 +187,7 @@ def _containers(manifests: Iterable[Path]) -> Iterator[tuple[str, Mapping[str, o
     for path in manifests:
         try:
             pod = mapping_of(load_yaml(HostFiles(path.parent).read(path.name)))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
         name, spec = str(mapping_of(pod.get("metadata")).get("name") or path.name), mapping_of(pod.get("spec"))
         for kind in ("initContainers", "containers"):

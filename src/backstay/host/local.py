@@ -163,7 +163,7 @@ class LocalHost:
             return ClockState(None)
         try:
             adjtimex = ctypes.CDLL(None, use_errno=True).adjtimex
-        except (OSError, AttributeError):
+        except OSError, AttributeError:
             return ClockState(None)
         buffer = ctypes.create_string_buffer(512)  # modes = 0: only read
         if adjtimex(buffer) < 0:

@@ -11,13 +11,10 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Generic, TypeVar
 
 from backstay.errors import BackstayError
 from backstay.errors.suggest import Command
 from backstay.errors.unknown import Maybe, Unknown
-
-T = TypeVar("T")
 
 PROGRAM_SECONDS = 8.0
 """For a probe that calls a program, such as systemctl."""
@@ -27,7 +24,7 @@ _BUSY_SECONDS = 0.002
 """A probe that uses this much processor time between two looks is working, and not waiting."""
 
 
-class Probe(Generic[T]):
+class Probe[T]:
     """A function that runs in the background."""
 
     def __init__(self, what: str, work: Callable[[], T], deadline: float, look: Command) -> None:

@@ -227,7 +227,7 @@ def start_ticks(proc: Path, pid: int) -> int | None:
     """The start of the process, in clock ticks after boot. Until the next boot, `pid` and this start identify the process."""
     try:
         return int(_stat_fields(proc / str(pid))[19])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
 
 
@@ -244,7 +244,7 @@ def _address(word: str) -> str:
 def _uptime_seconds(proc: Path) -> float | None:
     try:
         return float((proc / "uptime").read_text(encoding="ascii").split()[0])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
 
 

@@ -46,7 +46,7 @@ def is_without_probes(path: Path) -> bool:
     """Whether the manifest at `path` was written by `without_probes`."""
     try:
         return path.read_text(encoding="utf-8").startswith(MARK)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

@@ -162,7 +162,7 @@ def _ask_botocore(variables: Mapping[str, str]) -> ExpiringCredentials:
         answer = json.loads(done.stdout)
     except subprocess.TimeoutExpired:
         raise NoCredentials(f"the search for credentials did not end within {_TIMEOUT_SECONDS} seconds") from None
-    except (OSError, subprocess.CalledProcessError, ValueError):
+    except OSError, subprocess.CalledProcessError, ValueError:
         raise NoCredentials("botocore, which finds AWS credentials, cannot be started") from None
     if "error" in answer:
         raise NoCredentials(answer["error"])

@@ -67,5 +67,5 @@ def manifests_of(record: JsonObject) -> list[JsonObject] | None:
         release = text_json.decode(zlib.decompressobj(_GZIP).decompress(packed, _LARGEST_BYTES))
         documents = load_documents(text(release, "manifest"))
         return [document for document in documents if isinstance(document, dict)]
-    except (ValueError, zlib.error, FormatError):
+    except ValueError, zlib.error, FormatError:
         return None

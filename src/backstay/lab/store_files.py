@@ -27,7 +27,7 @@ def value_in(path: Path, key: str) -> bytes | None:
         with open_direct(str(path)) as source:
             item = source.get(key.encode())
             return item.value if item is not None else None
-    except (BackstayError, OSError):
+    except BackstayError, OSError:
         return None
 
 

@@ -299,7 +299,7 @@ def _members_at(url: str, credentials: Credentials, clock: Clock) -> set[str] | 
         except REFUSED_AND_ALIVE:
             if attempt == credentials:
                 raise
-        except (errors.CredentialsInvalid, errors.CredentialsUnreadable):
+        except errors.CredentialsInvalid, errors.CredentialsUnreadable:
             raise
         except BackstayError:
             break

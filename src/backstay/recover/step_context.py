@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from backstay.durable import Disk
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
@@ -21,8 +21,6 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import SourceFacts
 from backstay.telemetry import Progress
 
-P_co = TypeVar("P_co", bound=HostPlan, covariant=True)
-
 
 @dataclass(frozen=True, slots=True)
 class Deadlines:
@@ -34,7 +32,7 @@ class Deadlines:
 
 
 @dataclass(frozen=True, slots=True)
-class Work(Generic[P_co]):
+class Work[P_co: HostPlan]:
     """The tools of a step. `source` is None after a resume: only the process that planned has examined the snapshot."""
 
     plan: P_co

@@ -8,7 +8,6 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
-from typing import TypeVar
 
 from backstay import errors
 from backstay.errors import BackstayError
@@ -16,8 +15,6 @@ from backstay.errors.suggest import Command, fragment
 from backstay.remote.ssh import LOCAL_COMMAND, Caller, RemoteHost, ssh_command
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.text.values import span_text
-
-Result = TypeVar("Result")
 
 MAX_CLOCK_SKEW = timedelta(minutes=5)
 """A new certificate is valid from this long before its creation."""
@@ -43,14 +40,16 @@ class Hosts:
         """For a suggested command."""
         return self.statefulset or fragment("--hosts {}", ",".join(self.names))
 
-    def attempt(
+    def attempt[Result](
         self, work: Callable[[RemoteHost], Result], names: Iterable[str] | None = None
     ) -> Mapping[str, Result | BackstayError]:
         """Run `work` for these hosts at once, by default for all that answer. Returns the result or the error of each."""
         jobs = {name: partial(work, self[name]) for name in (self.connected if names is None else names)}
         return ThreadedWorkers().work(jobs, _UNLIMITED.total_seconds())
 
-    def run(self, work: Callable[[RemoteHost], Result], names: Iterable[str] | None = None) -> dict[str, Result]:
+    def run[Result](
+        self, work: Callable[[RemoteHost], Result], names: Iterable[str] | None = None
+    ) -> dict[str, Result]:
         """Like `attempt`, but raises the first error after all hosts have answered."""
         results = {}
         for name, result in self.attempt(work, names).items():

@@ -17,7 +17,7 @@ import typing
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar, TypeVarTuple
+from typing import Any
 
 import backstay
 from backstay import errors
@@ -28,9 +28,6 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.runtime.workers import outcome
 from backstay.text.typed_json import from_json, to_json
-
-Arguments = TypeVarTuple("Arguments")
-Result = TypeVar("Result")
 
 _PROMPT = "backstay-needs-password"
 _SCRIPT = (
@@ -109,7 +106,9 @@ class RemoteHost(Closing):
         self._host_key: str = greeting.get("key", "")
         self._start(self._send_heartbeats)
 
-    def call(self, function: Callable[[Session, *Arguments], Result], *arguments: *Arguments) -> Result:
+    def call[*Arguments, Result](
+        self, function: Callable[[Session, *Arguments], Result], *arguments: *Arguments
+    ) -> Result:
         """Run `function` on the host. Raises its error with the name of the host, and `HOST_UNREACHABLE`."""
         if not self._host_key:  # it has this version's number, but would take secrets only in the clear
             raise self._other_version(f"an earlier build of backstay {backstay.__version__}")

@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import io
-import sys
 from collections.abc import Iterable, Iterator
+from compression import zstd
 from typing import BinaryIO, cast
 
 from backstay import errors
 from backstay.crypto.object_encryption import damaged
 from backstay.text.values import size_text
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 LEVEL = 3
 BASE_LEVEL = 2

@@ -99,7 +99,7 @@ class DamageReports:
         try:
             stored = json.loads(self._verdicts_file.read_bytes())
             return {name: (version, sha256) for name, (version, sha256) in stored.items()}
-        except (OSError, ValueError, TypeError, AttributeError):
+        except OSError, ValueError, TypeError, AttributeError:
             return {}
 
     def _write_verdicts(self, verdicts: dict[str, tuple[str, str]]) -> None:

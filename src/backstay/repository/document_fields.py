@@ -9,13 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from backstay import errors
 from backstay.crypto.object_encryption import damaged
 from backstay.text.plural import plural
-
-T = TypeVar("T")
 
 FORMAT_1 = 1
 NEWEST_FORMAT = 2
@@ -83,7 +81,7 @@ class Fields:
         """A whole number of seconds."""
         return timedelta(seconds=self.number(name, highest=LONGEST_DURATION))
 
-    def choice(self, name: str, meanings: Mapping[str, T]) -> T:
+    def choice[T](self, name: str, meanings: Mapping[str, T]) -> T:
         """The meaning of a word. An unknown word comes from a later release: as damage, a repair would write it off."""
         word = self.text(name)
         if word not in meanings:

@@ -11,7 +11,7 @@ import heapq
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from types import TracebackType
-from typing import IO, Any, Generic, NamedTuple, Self, TypeVar
+from typing import IO, Any, NamedTuple, Self
 
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass, SealReader, SealWriter, decode_header
 from backstay.durable import translated
@@ -44,10 +44,7 @@ def by_revision(record: StoredRecord) -> Any:
     return record[1:3]
 
 
-Item = TypeVar("Item")
-
-
-class Packing(NamedTuple, Generic[Item]):
+class Packing[Item](NamedTuple):
     """Encodes and decodes a batch of items, and estimates the size of one item in bytes."""
 
     encode: Callable[[Iterable[Item]], bytes]
@@ -55,7 +52,7 @@ class Packing(NamedTuple, Generic[Item]):
     size: Callable[[Item], int]
 
 
-class Sorter(Generic[Item]):
+class Sorter[Item]:
     """Add items in any order, then iterate them in order, once or more often. Use as a context manager."""
 
     def __init__(
@@ -135,7 +132,7 @@ _RECORDS = Packing[StoredRecord](
 )
 
 
-class _Part(Generic[Item]):
+class _Part[Item]:
     """A sorted part of the items, which is in the temporary file."""
 
     def __init__(

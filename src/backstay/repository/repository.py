@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore, read_all
@@ -43,7 +43,6 @@ Entropy = Callable[[int], bytes]
 
 Documents: TypeAlias = dict[str, Any]
 """Decoded manifests and notes, by the name of their object."""
-Document = TypeVar("Document")
 
 FEWEST_RECIPIENTS = 2
 _RESTORE_OR_REPAIR = (
@@ -245,7 +244,7 @@ class Repository:
         """Read the small objects `wanted` ahead, in order. Each result is a function that returns or raises the same as `fetch`."""
         return ahead((partial(self.fetch, name) for name in wanted), self.store.features().reads_at_once)
 
-    def read_documents(
+    def read_documents[Document](
         self, listed: Sequence[str], decode: Callable[[str, bytes], Document]
     ) -> Iterator[Callable[[], Document]]:
         """As `fetch_all`, for objects that never change. `decode` gets the name and the content; its errors are not remembered."""

@@ -13,11 +13,9 @@ from datetime import datetime, timedelta
 from enum import Enum
 from functools import cache
 from types import NoneType, UnionType
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from backstay.repository.document_fields import Fields, time_text
-
-T = TypeVar("T")
 
 
 class _Codec(NamedTuple):
@@ -55,7 +53,7 @@ def encode_fields(value: object) -> dict[str, Any]:
     return fields
 
 
-def decode_fields(kind: type[T], fields: Fields) -> T:
+def decode_fields[T](kind: type[T], fields: Fields) -> T:
     """The reverse of `encode_fields`. It finishes `fields`. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
     values = {
         name: codec.read(fields, name)

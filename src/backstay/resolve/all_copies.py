@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime
 from functools import cached_property, partial
-from typing import TypeVar, cast
+from typing import cast
 
 from backstay import errors
 from backstay.backups.all_copies.backups import (
@@ -41,8 +41,6 @@ from backstay.resolve.retention_policy import with_entry_of
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter, SilentReporter
-
-Result = TypeVar("Result")
 
 _PATIENCE_SECONDS = 120.0
 """How long a further place may take to list its backups. A share that hangs must not hide the other places."""
@@ -177,7 +175,7 @@ class AllCopies:
             ),
         )
 
-    def read(self, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> dict[str, Result]:
+    def read[Result](self, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> dict[str, Result]:
         """The result of quick `work` in each place that answers."""
         first, *others = self._answering()
         jobs = {name: partial(self.work_in, name, work) for name in others}
@@ -189,7 +187,7 @@ class AllCopies:
                 results[name] = result
         return self._unless_all_failed(results, [first])
 
-    def run(self, work: Callable[[Place], Result], names: Iterable[str] | None = None) -> dict[str, Result]:
+    def run[Result](self, work: Callable[[Place], Result], names: Iterable[str] | None = None) -> dict[str, Result]:
         """The result of `work` in each place that has answered so far, or in those of them with these `names`."""
         wanted = set(self.names if names is None else names)
         chosen = [name for name in self._answering() if name in wanted]
@@ -198,7 +196,7 @@ class AllCopies:
             results |= self._attempt(name, partial(self.work_in, name, work))
         return self._unless_all_failed(results, chosen)
 
-    def run_in_repositories(self, work: Callable[[RepositoryPlace], Result]) -> dict[str, Result]:
+    def run_in_repositories[Result](self, work: Callable[[RepositoryPlace], Result]) -> dict[str, Result]:
         """The result of `work` in each repository that has answered so far. Raises `USAGE` if there are only plain files."""
         if not self.repository_names:
             raise errors.USAGE.error(
@@ -207,7 +205,9 @@ class AllCopies:
             )
         return self.run(lambda place: work(cast(RepositoryPlace, place)), self.repository_names)
 
-    def run_on(self, backups: Sequence[Backup], work: Callable[[Place, list[BackupCopy]], Result]) -> dict[str, Result]:
+    def run_on[Result](
+        self, backups: Sequence[Backup], work: Callable[[Place, list[BackupCopy]], Result]
+    ) -> dict[str, Result]:
         """The result of `work` in each place that has copies of `backups`, with these copies."""
         names = {name for backup in backups for name in backup.places}
         return self.run(lambda place: work(place, copies_in(place.name, backups)), names)
@@ -215,19 +215,19 @@ class AllCopies:
     def _answering(self) -> list[str]:
         return [name for name in self.names if name not in self.failures]
 
-    def _attempt(self, name: str, job: Callable[[], Result]) -> dict[str, Result]:
+    def _attempt[Result](self, name: str, job: Callable[[], Result]) -> dict[str, Result]:
         try:
             return {name: job()}
         except errors.BackstayError as problem:
             self.failures[name] = problem
             return {}
 
-    def _unless_all_failed(self, results: dict[str, Result], tried: Sequence[str]) -> dict[str, Result]:
+    def _unless_all_failed[Result](self, results: dict[str, Result], tried: Sequence[str]) -> dict[str, Result]:
         if tried and not results:
             raise self.failures[tried[0]]
         return results
 
-    def work_in(self, name: str, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> Result:
+    def work_in[Result](self, name: str, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> Result:
         """The result of `work` in one place. Raises its errors. `accepts_remains` is as in `opened_repository`."""
         with self._open_plain(name) if self.is_plain(name) else self._open_repository(name, accepts_remains) as place:
             return work(place)

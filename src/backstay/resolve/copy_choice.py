@@ -222,7 +222,7 @@ def _ask(named: Named, access: Access, cluster: str, at: str, cache: Path | None
         copy = replace(copy, oldest=points[0].time)
         try:
             state = choose(repository, points, at, timeline=timeline) if at else timeline.newest().state
-        except (errors.PointNotFound, errors.Usage):
+        except errors.PointNotFound, errors.Usage:
             return copy
         except errors.KeyUnavailable:
             state = None

@@ -67,7 +67,7 @@ def configuration_in_use(access: Access) -> str:
     """The real path of backstay.toml; empty if there is none."""
     try:
         return os.path.realpath(access.configuration_file())
-    except (errors.BackstayError, OSError):
+    except errors.BackstayError, OSError:
         return ""
 
 
@@ -361,7 +361,7 @@ def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
             return False
         databases = [directory / _DATABASE for directory in _installed(discovery, host) if directory is not None]
         return not any(is_locked(one) or one.stat().st_mtime >= since for one in databases if one.exists())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

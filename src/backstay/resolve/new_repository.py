@@ -77,7 +77,7 @@ def has_repositories(locations: Iterable[str], recipients: Iterable[str], access
         try:
             with opened_store(location, access) as store:
                 present = {recipient.id for recipient in open_repository(store, ()).trust.recipients}
-        except (errors.RepositoryMissing, errors.StorageAbsent):
+        except errors.RepositoryMissing, errors.StorageAbsent:
             return False
         if not wanted <= present:
             return False

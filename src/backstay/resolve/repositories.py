@@ -439,7 +439,7 @@ def opened_repository(
             repository.checked.save(checked)
             if repository.has_used_identity and (may_pin or not read_only):
                 seen.note_key_use(SystemClock().now())
-        except (errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged):
+        except errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged:
             if reads_only_new:  # a faulty transfer must not stay in the cache
                 import shutil
 
@@ -471,7 +471,7 @@ def _unchanged_from_cache(store: BlobStore, location: str, access: Access) -> It
     directory = StateDirectory(access.state_directory).status_cache("trust")
     try:
         yield ListingCacheStore(store, directory)
-    except (errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged):
+    except errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged:
         shutil.rmtree(directory, ignore_errors=True)  # a faulty transfer must not stay in the cache
         raise
 

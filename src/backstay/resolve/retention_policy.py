@@ -44,7 +44,7 @@ def with_entry_of(location: str, access: Access, form: Form = Form.REPOSITORY) -
         file = find(access.config, access.environment, Path())
         configuration = load(file)
         wanted = location_key(location if "://" in location else str(Path(location).absolute()))
-    except (errors.BackstayError, OSError):
+    except errors.BackstayError, OSError:
         return access
     entries = (entry for entry in configuration.repositories.values() if entry.form is form)
     entry = next((entry for entry in entries if location_key(entry.location) == wanted), None)

@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 from backstay.runtime.clock import Clock
-
-T = TypeVar("T")
 
 INTERVAL_SECONDS = 0.1
 
@@ -38,7 +35,7 @@ def wait_until(
     return any(condition() for _ in poll(clock, timeout=timeout, interval=interval))
 
 
-def retry(
+def retry[T](
     call: Callable[[], T],
     clock: Clock,
     *,

@@ -14,7 +14,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from backstay import errors
 from backstay.errors.known_values import with_known_values
@@ -22,7 +22,6 @@ from backstay.telemetry.log import describe_failure
 
 _log = logging.getLogger(__name__)
 
-Result = TypeVar("Result")
 
 CLUSTERS_AT_ONCE = 2
 """Threads help because storages wait, and signatures are checked without Python's global lock. More threads only
@@ -32,7 +31,7 @@ compete for that lock."""
 class Workers(Protocol):
     """Runs jobs in parallel. In tests, another class runs them one after the other."""
 
-    def work(
+    def work[Result](
         self, jobs: Mapping[str, Callable[[], Result]], seconds: float
     ) -> Mapping[str, Result | errors.BackstayError]:
         """Run `jobs`, for at most `seconds`. Returns the result or the error of each, in the same order. Raises nothing."""
@@ -42,7 +41,7 @@ class Workers(Protocol):
 class ThreadedWorkers:
     """Runs each job on its own thread."""
 
-    def work(
+    def work[Result](
         self, jobs: Mapping[str, Callable[[], Result]], seconds: float
     ) -> Mapping[str, Result | errors.BackstayError]:
         done: queue.SimpleQueue[tuple[str, Result | errors.BackstayError]] = queue.SimpleQueue()
@@ -69,7 +68,7 @@ class ThreadedWorkers:
         return results
 
 
-def of_all_clusters(jobs: Iterable[Callable[[], Result]]) -> list[Result]:
+def of_all_clusters[Result](jobs: Iterable[Callable[[], Result]]) -> list[Result]:
     """Run one job for each cluster, two at a time. Returns the results in the same order, or raises the first error."""
     pool = ThreadPoolExecutor(CLUSTERS_AT_ONCE, thread_name_prefix="backstay-cluster")
     try:
@@ -85,7 +84,7 @@ def unexpected(defect: Exception) -> errors.BackstayError:
     return problem
 
 
-def outcome(job: Callable[[], Result]) -> Result | errors.BackstayError:
+def outcome[Result](job: Callable[[], Result]) -> Result | errors.BackstayError:
     """Run `job`. Returns its result or its error."""
     try:
         return job()

@@ -136,5 +136,5 @@ def _read(file: Path) -> HashHistory:
     """Empty if the file is missing or damaged. Then every member is due."""
     try:
         return from_json(HashHistory, json.loads(file.read_bytes()), ignores_unknown=True)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return HashHistory()

@@ -82,7 +82,7 @@ def keys_of_version_2(client: Client) -> Finding | None:
     try:
         nodes = json.loads(read_page(options, options.endpoints[0], "/v2/keys/"))["node"]["nodes"]
         names = ", ".join(str(node["key"]) for node in nodes[:_MOST_NAMED])
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         return None
     evidence = f"also has keys of the old API v2, which backstay neither shows nor backs up: {names}"
     return (

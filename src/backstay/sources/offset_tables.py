@@ -10,7 +10,7 @@ import itertools
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from operator import itemgetter
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol, TypeAlias
 
 from backstay.formats import schema
 from backstay.formats.bbolt import Buffer
@@ -26,7 +26,6 @@ If the place of a key of fewer than 128 bytes is a number, the record begins wit
 _AT_ONCE = 1000
 _STEP_BYTES = 64 << 20
 """The extension reads this many bytes per call. Python can handle an interrupt only between two calls."""
-_Item = TypeVar("_Item")
 
 
 class RecordLocations(Protocol):
@@ -117,7 +116,7 @@ class NativeLocations:
         return sorted({*found, *apart}) if apart else found
 
 
-def _in_pieces(read: Callable[[Buffer, int, int], list[_Item]], buffer: Buffer, first: int = 0) -> Iterator[_Item]:
+def _in_pieces[Item](read: Callable[[Buffer, int, int], list[Item]], buffer: Buffer, first: int = 0) -> Iterator[Item]:
     while piece := read(buffer, first, _AT_ONCE):
         yield from piece
         first += len(piece)

@@ -97,7 +97,7 @@ class _Walk:
         try:
             own_number, flags, count, overflow = _HEADER.unpack_from(buffer, offset)
             is_again, self._seen[number] = self._seen[number], 1
-        except (struct.error, IndexError):
+        except struct.error, IndexError:
             own_number = flags = count = overflow = is_again = 0
         end = offset + (overflow + 1) * page_size
         start = offset + _HEADER_SIZE

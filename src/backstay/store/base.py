@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import NamedTuple, NoReturn, TypeAlias, TypeVar
+from typing import NamedTuple, NoReturn, TypeAlias
 
 from backstay.errors import FormatError
 from backstay.formats import mvcc, protowire, schema
@@ -32,7 +32,6 @@ PackedHead: TypeAlias = tuple[int, bytes, int]
 """(packed revision, key, lease)."""
 PackedElement: TypeAlias = tuple[int, layout.Item]
 """(packed revision, element of bucket `key`)."""
-_Read = TypeVar("_Read")
 
 _LONGEST_QUICK_KEY = 127
 _COPY_BYTES = 64 << 10
@@ -153,13 +152,13 @@ class Base:
             partial(_page_heads, with_leases=with_leases),
         )
 
-    def _read_leaves(
+    def _read_leaves[Read](
         self,
         position: int,
         at_once: int,
-        read_natively: Callable[[Sequence[int]], tuple[list[_Read], int]],
-        read_page: Callable[[Page], list[_Read]],
-    ) -> Iterator[list[_Read]]:
+        read_natively: Callable[[Sequence[int]], tuple[list[Read], int]],
+        read_page: Callable[[Page], list[Read]],
+    ) -> Iterator[list[Read]]:
         """Read the leaves from `position` on. The extension reads the usual ones, and returns how many it has read."""
         if self._records is None or self._lookup is None:
             return

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Generator, Iterator
 from itertools import chain, compress, islice
 from operator import itemgetter
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from backstay.formats import requests
 from backstay.formats.mvcc import KeyValue, encode_key_value, encode_rows
@@ -27,7 +27,6 @@ SLICE_KEYS = 500
 SLICE_BYTES = 1 << 20
 """If values are large, a slice of the answer has fewer keys, so that it has about this size."""
 
-_Item = TypeVar("_Item")
 _Ranked = tuple[int | bytes, bytes]
 """What a key is sorted by, and the key."""
 _RANK = itemgetter(0)
@@ -66,8 +65,8 @@ def read_deleted_in_slices(rows: UnreadRows) -> Generator[None, None, list[bytes
     return encode_in_slices(chain.from_iterable(_key_slices(rows.view, rows.request)), encode)
 
 
-def encode_in_slices(
-    items: Iterator[_Item], encode: Callable[[list[_Item]], bytes]
+def encode_in_slices[Item](
+    items: Iterator[Item], encode: Callable[[list[Item]], bytes]
 ) -> Generator[None, None, list[bytes]]:
     """Encode `items`, at most `SLICE_KEYS` or about `SLICE_BYTES` at a time."""
     slices: list[bytes] = []

@@ -6,14 +6,11 @@ import contextvars
 import threading
 from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
-from typing import Generic, TypeVar
 
 from backstay.telemetry.progress import Progress
 
-T = TypeVar("T")
 
-
-class BackgroundTask(Generic[T]):
+class BackgroundTask[T]:
     """Runs `work` in a thread during a `with` block. Its progress stays hidden until `wait`.
 
     If the block ends first, the work gets an exception at its next report of progress, and the block waits until it has ended.

@@ -16,17 +16,9 @@ from datetime import datetime
 from enum import Enum
 from pathlib import Path
 from types import NoneType, UnionType
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 _FROM_TEXT: Mapping[type, Callable[[str], object]] = {Path: Path, datetime: datetime.fromisoformat}
-
-
-class _ArrayOf:
-    """Stands for `array` in annotations, because `array[int]` cannot be evaluated before Python 3.12."""
-
-    def __class_getitem__(cls, item: type) -> type:
-        return array
 
 
 def to_json(value: object) -> Any:
@@ -48,7 +40,7 @@ def to_json(value: object) -> Any:
     return value
 
 
-def from_json(kind: type[T], value: object, *, ignores_unknown: bool = False) -> T:
+def from_json[T](kind: type[T], value: object, *, ignores_unknown: bool = False) -> T:
     """The reverse of `to_json`. Raises `ValueError`, with the name of the field, if `value` does not fit `kind`."""
     result: T = _decode(kind, value, getattr(kind, "__name__", "the value"), ignores_unknown)
     return result
@@ -62,7 +54,7 @@ def _decode(kind: Any, value: Any, where: str, ignores_unknown: bool) -> Any:
     if origin in (UnionType, typing.Union):
         (present,) = set(arguments) - {NoneType}
         return None if value is None else _decode(present, value, where, ignores_unknown)
-    if kind is array:  # of 64-bit numbers; all supported machines are little-endian
+    if origin is array:  # of 64-bit numbers; all supported machines are little-endian
         return array("Q", _decode(bytes, value, where, ignores_unknown))
     if origin is tuple:
         return _decode_tuple(arguments, value, where, ignores_unknown)
@@ -101,7 +93,7 @@ def _decode_dataclass(kind: Any, values: dict[str, Any], where: str, ignores_unk
     unknown = values.keys() - {field.name for field in dataclasses.fields(kind)}
     if unknown and not ignores_unknown:
         raise ValueError(f"{where} has the unknown field {min(unknown)}")
-    kinds = typing.get_type_hints(kind, localns={"array": _ArrayOf})
+    kinds = typing.get_type_hints(kind)
     fields = {
         name: _decode(kinds[name], value, f"{where}.{name}", ignores_unknown)
         for name, value in values.items()
@@ -113,7 +105,7 @@ def _decode_dataclass(kind: Any, values: dict[str, Any], where: str, ignores_unk
         raise ValueError(f"{where} lacks a field: {problem}") from problem
 
 
-def _expect(kind: type[T], value: object, where: str) -> T:
+def _expect[T](kind: type[T], value: object, where: str) -> T:
     if not isinstance(value, kind):
         raise ValueError(f"{where} must be of type {kind.__name__}, not {type(value).__name__}")
     return value

@@ -201,7 +201,7 @@ class BatchWriter:
         """Store a batch with everything since the last one; returns its name."""
         place, manifest = self._place, self._point.manifest
         records = sorted(
-            each for each in map(record_of, *zip(*cluster.elements(), strict=True)) if each.main > self.end
+            each for each in map(record_of, *zip(*cluster.elements(), strict=True), strict=True) if each.main > self.end
         )
         notes = Notes(
             manifest.lineage,

@@ -126,7 +126,7 @@ def counted() -> Iterator[StepCounts]:
         work.steps += event == "opcode"
         return trace
 
-    sys._getframe().f_trace_opcodes = True  # Python 3.12 counts them only if a frame wanted it before the tracing began
+    sys._getframe().f_trace_opcodes = True  # Python counts them only if a frame wanted it before the tracing began
     sys.settrace(trace)
     try:
         yield work
@@ -138,7 +138,7 @@ def growth(act: Callable[[LargeRepository, Repository], object]) -> float:
     """How many times the work of `act` grows when there are four times as many points."""
     few, many = _crowds()
     steps = []
-    for crowd in (few, few, many):  # the first time, Python 3.13 leaves steps out
+    for crowd in (few, few, many):  # the first time, Python leaves steps out
         repository = crowd.repository()
         with counted() as work:
             act(crowd, repository)

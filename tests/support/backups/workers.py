@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from backstay import errors
-from backstay.runtime.workers import Result, outcome
+from backstay.runtime.workers import outcome
 
 
 class SequentialWorkers:
     """One after the other, however long that takes."""
 
-    def work(
+    def work[Result](
         self, jobs: Mapping[str, Callable[[], Result]], seconds: float
     ) -> Mapping[str, Result | errors.BackstayError]:
         return {name: outcome(job) for name, job in jobs.items()}

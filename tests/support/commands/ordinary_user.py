@@ -90,7 +90,7 @@ def ordinary_user() -> Iterator[OrdinaryUser]:
 def _readable_python(user: OrdinaryUser, place: Path) -> tuple[str, Mapping[str, str]]:
     """An interpreter that this user can start, and what it needs to find the packages."""
     packages = next(each for each in sys.path if each.endswith("site-packages"))
-    system = f"/usr/bin/python{sys.version_info.major}.{sys.version_info.minor}"
+    system = os.path.realpath(sys.executable)
     path = {"PYTHONPATH": os.pathsep.join((str(SOURCES), packages))}
     for python, more in ((sys.executable, {}), (system, path)):
         if _works(user, python, more):

@@ -323,7 +323,7 @@ class EtcdProcess:
         try:
             connection.request("GET", self.ready_path)
             return connection.getresponse().status == http.client.OK and self._listens()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
         finally:
             connection.close()

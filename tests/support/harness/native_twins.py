@@ -5,14 +5,11 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 from unittest import mock
 
 from backstay.errors import BackstayError
 from backstay.formats import mvcc
 from backstay.runtime import native
-
-Result = TypeVar("Result")
 
 
 @contextmanager
@@ -21,14 +18,14 @@ def without_extension() -> Iterator[None]:
         yield
 
 
-def both(action: Callable[[], Result]) -> tuple[Result | str, Result | str]:
+def both[Result](action: Callable[[], Result]) -> tuple[Result | str, Result | str]:
     """What the extension gives, and what Python alone does: results, or errors in their words."""
     found = answer_of(action)
     with without_extension():
         return found, answer_of(action)
 
 
-def answer_of(action: Callable[[], Result]) -> Result | str:
+def answer_of[Result](action: Callable[[], Result]) -> Result | str:
     try:
         return action()
     except BackstayError as problem:

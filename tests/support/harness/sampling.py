@@ -11,25 +11,23 @@ A sample is the same in every run, so that a failure comes back. Only generated 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import pytest
-
-Case = TypeVar("Case")
 
 
 class Sample(Protocol):
     """The fixture `sample`: the cases to run out of all `cases`, of which one in `count` is enough for every day."""
 
-    def __call__(self, cases: Sequence[Case], count: int) -> Sequence[Case]: ...
+    def __call__[Case](self, cases: Sequence[Case], count: int) -> Sequence[Case]: ...
 
 
-def one_in(cases: Sequence[Case], count: int) -> Sequence[Case]:
+def one_in[Case](cases: Sequence[Case], count: int) -> Sequence[Case]:
     """The first of every `count` cases."""
     return cases[::count]
 
 
-def all_of(cases: Sequence[Case], count: int) -> Sequence[Case]:
+def all_of[Case](cases: Sequence[Case], count: int) -> Sequence[Case]:
     """Every case."""
     return cases
 

@@ -71,7 +71,7 @@ class _Reads:
         begun = time.monotonic()
         try:
             client.kv.range(_KEY)
-        except (EndpointUnreachable, EndpointTls):
+        except EndpointUnreachable, EndpointTls:
             raise
         except BackstayError:
             self._failed.append((begun, time.monotonic() - begun))

@@ -183,7 +183,7 @@ class Informer(threading.Thread):
                     self.was_gone += 1
                     version = ""
                 self._is_over.wait(0.1)
-            except (OSError, http.client.HTTPException, ValueError):
+            except OSError, http.client.HTTPException, ValueError:
                 self._is_over.wait(0.1)
 
     def _list(self) -> str:

@@ -148,7 +148,7 @@ class ValueMutator:
         """The document with a part of it replaced by something else."""
         try:
             document = json.loads(value)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return value
         holder, name = None, None
         part: Any = document

@@ -82,7 +82,7 @@ class Load:
                         name, value = f"load-{worker}-{number:06}", str(number)
                         session.create(self._path, {"metadata": {"name": name}, "data": {"value": value}})
                         self.written[name] = value
-            except (OSError, http.client.HTTPException, Refused):
+            except OSError, http.client.HTTPException, Refused:
                 self._is_over.wait(RETRY_SECONDS)
 
 

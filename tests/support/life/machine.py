@@ -31,6 +31,7 @@ DISKS = ("/var/lib", "/var/log", "/var/tmp", "/run", "/opt", "/mnt", "/media", "
 PATIENCE_SECONDS = 400
 _CLONE_NEWPID = 0x20000000
 _PYTHON = os.path.realpath(sys.executable)
+_PYTHON_HOME = Path(sys.base_prefix).resolve()
 _PROGRAMS = Path(__file__).with_name("programs")
 _NEEDED = ("unshare", "nsenter", "setpriv", "ip", "sudo", "useradd", "pkill")
 _BOOT = """
@@ -95,6 +96,8 @@ class Machine:
             "/opt/programs": _PROGRAMS,
             "/opt/checkout": ROOT / "src",
         }
+        if any(_PYTHON_HOME.is_relative_to(disk) for disk in DISKS):
+            libraries[str(_PYTHON_HOME)] = _PYTHON_HOME
         self._process = self._boot(directory, {**libraries, **mounts})
         self.pid = int(Path(f"/proc/{self._process.pid}/task/{self._process.pid}/children").read_text())
         for program in ("systemctl", "journalctl", "ssh"):

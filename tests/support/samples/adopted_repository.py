@@ -10,14 +10,13 @@ import pytest
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.repository.repository import sha256_text
 from tests.support.commands.repository_cli import RepositoryCli
-from tools.tar_files import extract_all
 
 
 def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
     """A new host that was admitted to a golden repository."""
     golden = directory / "golden"
     with tarfile.open(archive) as packed:
-        extract_all(packed, golden)
+        packed.extractall(golden)
     if (golden / "format-1").exists():
         golden /= "format-1"
     cli = RepositoryCli(directory, capsys)

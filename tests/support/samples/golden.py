@@ -17,8 +17,6 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-from tools.tar_files import extract_all
-
 ROOT = Path(__file__).resolve().parents[2] / "data" / "etcd"
 
 
@@ -74,5 +72,5 @@ def unpack(archive_name: str, target: Path) -> Path:
     """Unpack the data directory `archive_name` as `target`, with its modes; returns `target`."""
     target.mkdir(mode=0o700, parents=True)
     with tarfile.open(ROOT / f"{archive_name}.tar.xz") as archive:
-        extract_all(archive, target, "tar")
+        archive.extractall(target, filter="tar")
     return target

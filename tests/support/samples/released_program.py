@@ -26,7 +26,6 @@ import pytest
 from backstay.runtime.machine import SANDBOX_VARIABLE
 from tests.support.harness.peers import NOT_FOUND
 from tests.support.harness.sandbox import REAL_HOME
-from tools.tar_files import extract_all
 
 ROOT = Path(__file__).parents[3]
 RELEASES = (
@@ -91,7 +90,7 @@ def source_of(release: str, directory: Path) -> Path:
     if packed.returncode:
         pytest.skip(f"{NOT_FOUND}the history of the source code, which has release {release}")
     with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as archive:
-        extract_all(archive, directory)
+        archive.extractall(directory)
     if not (directory / "src/backstay/runtime/machine.py").exists():
         _confine_to_sandbox(directory / "src")
     return directory / "src"

@@ -155,7 +155,7 @@ class S3Server(LoopbackServer):
 def _has_extended_attributes(directory: Path) -> bool:
     try:
         os.setxattr(directory, "user.probe", b"")
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return False
     return True
 

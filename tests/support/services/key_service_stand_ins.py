@@ -97,7 +97,7 @@ class _StandIn:
         """What was sealed; None for another key or another binding."""
         try:
             return self.cipher.decrypt(sealed[:12], sealed[12:], bound.encode())
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             return None
 
 

@@ -36,7 +36,9 @@ def cluster(etcd: Installation, others: tuple[str, ...]) -> Facts:
         answer = Answer(entry.name, silent.url, True, 1, 5000, 9000, listed, entry.member_id)
         return silent if state == "silent" else replace(silent, listens=True, answer=answer)
 
-    return facts(installation=etcd, live=live([health()], listed), peers=tuple(map(asked, entries, others)))
+    return facts(
+        installation=etcd, live=live([health()], listed), peers=tuple(map(asked, entries, others, strict=True))
+    )
 
 
 @pytest.mark.parametrize("etcd", [POD, CONTAINER], ids=["pod", "container"])

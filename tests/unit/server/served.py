@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterator, Sequence
-from typing import TypeVar
 
 from google.protobuf.message import Message
 
@@ -26,8 +25,6 @@ MEMBER = MemberId(0xABC)
 CLUSTER = ClusterId(0xDEF)
 TERM = 3
 CONN = Conn(1)
-
-Response = TypeVar("Response", bound=Message)
 
 
 class NotingTransport:
@@ -161,7 +158,9 @@ class HandlerWithStore:
             reply = self.transport.answered.get(number)
         return reply
 
-    def ask(self, op: Op, request: Message, response: type[Response], token: Token = None) -> Response:
+    def ask[Response: Message](
+        self, op: Op, request: Message, response: type[Response], token: Token = None
+    ) -> Response:
         """One call that must be answered."""
         reply = self.call(op, request, token)
         if op is Op.RANGE and isinstance(reply, tuple) and len(reply) == 4:
@@ -207,7 +206,7 @@ class HandlerWithStore:
         """Send a message on a stream."""
         self.handle((Op.MESSAGE, CONN, None, stream, method, request.SerializeToString()))
 
-    def received(self, stream: StreamId, response: type[Response]) -> list[Response]:
+    def received[Response: Message](self, stream: StreamId, response: type[Response]) -> list[Response]:
         """What was sent on a stream since the last time."""
         return [response.FromString(body) for body in self.transport.sent.pop(stream, [])]
 

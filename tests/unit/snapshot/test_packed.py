@@ -10,11 +10,11 @@ import tarfile
 import zipfile
 import zlib
 from collections.abc import Callable
+from compression import zstd
 from pathlib import Path
 
 import pyrage
 import pytest
-from backports import zstd
 
 from backstay import errors
 from backstay.errors import BackstayError

@@ -351,7 +351,7 @@ def read_alert(file: Path) -> LastAlert:
             checked=checked,
             is_sent_elsewhere=bool(stored.get("sent_elsewhere")),
         )
-    except (OSError, ValueError, TypeError, KeyError, AttributeError):
+    except OSError, ValueError, TypeError, KeyError, AttributeError:
         return LastAlert()
 
 

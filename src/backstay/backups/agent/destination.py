@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import field, replace
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 from backstay import errors
 from backstay.backups.plain.vanished_backups import POINTS_VANISHED
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from backstay.backups.create.create import BackupReport
     from backstay.repository.lineage.manifest import Manifest, PointFacts
 
-Source = TypeVar("Source", contravariant=True)
 
 POINTS_DISPUTED = declare(
     "points-disputed",
@@ -233,7 +232,7 @@ class MaintenanceResult:
     findings: tuple[Finding, ...] = ()
 
 
-class OpenCopy(Protocol[Source]):
+class OpenCopy[Source](Protocol):
     """An open place. Its methods raise the errors of the storage."""
 
     def newest(self, now: datetime) -> datetime | None:
@@ -256,7 +255,7 @@ class OpenCopy(Protocol[Source]):
         ...
 
 
-class Copy(Protocol[Source]):
+class Copy[Source](Protocol):
     """A configured place. It is not opened yet."""
 
     @property

@@ -17,7 +17,7 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.archived_states import find_archived
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
     from backstay.backups.create.live_snapshot import ReadCluster
 
 _log = logging.getLogger(__name__)
-Result = TypeVar("Result")
 
 _PATIENCE = timedelta(seconds=100)
 """How long a host waits for another one, or for the archive. With a look every two minutes, etcd then still has the history."""
@@ -228,7 +227,7 @@ class ExtraBackups:
         folder, mark, query = self.locations[name].partition("?")
         return SavedState(source=f"{folder.rstrip('/')}/{backup.name}{mark}{query}", until=until, is_file=True)
 
-    def _in_each(
+    def _in_each[Result](
         self, names: Iterable[str], work: Callable[[OpenRepositoryCopy | OpenPlainCopy], Result], timeout: timedelta
     ) -> Mapping[str, Result | errors.BackstayError]:
         def job(name: str) -> Result:
@@ -239,7 +238,7 @@ class ExtraBackups:
         results = self.workers.work(jobs, timeout.total_seconds())
         return {name: results[name] for name in jobs}
 
-    def _ask_repository(self, copy: RepositoryCopy, ask: Callable[[RepositoryCopy], Result]) -> Result | None:
+    def _ask_repository[Result](self, copy: RepositoryCopy, ask: Callable[[RepositoryCopy], Result]) -> Result | None:
         """None if it does not answer in time."""
         answer = self.workers.work({copy.name: partial(ask, copy)}, self.promised.reach.total_seconds())[copy.name]
         if isinstance(answer, errors.BackstayError):

@@ -17,7 +17,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import field, fields, replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from backstay import errors
 from backstay.backups.create.host_state import lock_file
@@ -31,7 +31,6 @@ _FORMAT = 1
 _PREFIX = "runs-"
 _LARGEST = 1 << 20
 _FAILURES = 12
-Memory = TypeVar("Memory", "CopyMemory", "RunMemory")
 _UNREADABLE = (OSError, ValueError, TypeError, KeyError, AttributeError, RecursionError)
 
 
@@ -156,7 +155,7 @@ def _merge_copy(copy: CopyMemory, before: CopyMemory, now: CopyMemory) -> CopyMe
     return replace(_merge_fields(copy, before, now), levels={**now.levels, **levels})
 
 
-def _merge_fields(new: Memory, before: Memory, now: Memory) -> Memory:
+def _merge_fields[Memory: ("CopyMemory", "RunMemory")](new: Memory, before: Memory, now: Memory) -> Memory:
     """`now`, with the values of `new` in all fields in which `new` differs from `before`."""
     names = (attribute.name for attribute in fields(new))
     return replace(now, **{name: getattr(new, name) for name in names if getattr(new, name) != getattr(before, name)})
@@ -260,7 +259,7 @@ class RunJournal:
         """When an attempt began that has not ended. For the holder of the lock, that is a run which was killed."""
         try:
             return _time(self._paths.attempt(role).read_text())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
 
     def load(self) -> RunMemory:

@@ -83,7 +83,7 @@ def read_last_verdict(state: Path, cluster: str) -> LastVerdict | None:
             troubles=tuple((str(repository), str(code)) for repository, code in fields.list("troubles")),
             recorded=decode_entry(fields.object("recorded")),
         )
-    except (OSError, ValueError, TypeError, errors.BackstayError):
+    except OSError, ValueError, TypeError, errors.BackstayError:
         return None
 
 

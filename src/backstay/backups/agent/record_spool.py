@@ -80,7 +80,7 @@ class RecordSpool:
                 name: [decode_entry(Fields(entry, str(self._file), NEWEST_FORMAT)) for entry in own]
                 for name, own in stored.items()
             }
-        except (OSError, ValueError, TypeError, AttributeError, errors.BackstayError):
+        except OSError, ValueError, TypeError, AttributeError, errors.BackstayError:
             return {}
 
     def _store(self) -> None:

@@ -17,7 +17,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Generic, TypeVar
 
 from backstay import errors
 from backstay.backups.agent.destination import CheckResult, Copy, OwnMaintenance, Stored, with_vanished_finding
@@ -35,7 +34,6 @@ from backstay.runtime.workers import Workers, unexpected
 from backstay.telemetry.log import describe_failure
 
 _log = logging.getLogger(__name__)
-Source = TypeVar("Source")
 _CHECKS_EARLY = 10
 """With a schedule, a check may come a tenth of its interval early, because runs start a little late."""
 _SAME_POINT = 20
@@ -155,7 +153,7 @@ class AgentPlan:
         return min((plan.start for plan in self.plans.values()), default=self.now)
 
 
-class Agent(Generic[Source]):
+class Agent[Source]:
     """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done.
 
     `find_triggers` looks for what has outdated the last backups in the named copies.

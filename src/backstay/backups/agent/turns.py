@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.journal import RunMemory
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from backstay.backups.agent.repository_destination import RepositoryCopy
 
 _log = logging.getLogger(__name__)
-Result = TypeVar("Result")
 _SHORTEST_SILENCE = timedelta(hours=1)
 """A host may be off for this long without an alert, for example to be upgraded."""
 
@@ -162,7 +161,7 @@ class Turns:
 
         return self._in_each(claim, [backup.copy]).get(backup.copy, "")
 
-    def _in_each(self, work: Callable[[RepositoryCopy], Result], names: Iterable[str]) -> dict[str, Result]:
+    def _in_each[Result](self, work: Callable[[RepositoryCopy], Result], names: Iterable[str]) -> dict[str, Result]:
         """The results of those repositories that answer in time."""
         jobs = {name: partial(work, self._copies[name]) for name in names if name in self._copies}
         results: dict[str, Result] = {}

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from backstay import errors
 from backstay.backups.all_copies.backups import BackupCopy
@@ -17,11 +17,9 @@ from backstay.policy.retention.forecast import NextBackup
 from backstay.repository.retention.holds import Hold
 from backstay.telemetry import Progress
 
-RetentionRules = TypeVar("RetentionRules")
-
 
 @dataclass(frozen=True, slots=True)
-class Rules(Generic[RetentionRules]):
+class Rules[RetentionRules]:
     """What backstay.toml says about one cluster in one place."""
 
     retention: RetentionRules

@@ -86,7 +86,7 @@ class SharedSnapshot:
         except errors.BackstayError:
             return False
 
-    def portions(self, client: Client, start: int, newest: int) -> Generator[Portion, None, None]:
+    def portions(self, client: Client, start: int, newest: int) -> Generator[Portion]:
         """The records from `start` on. After a failure they just end, because a watch can read the rest, or tell what is wrong."""
         try:
             with self.held(), self._opened(client, start, newest) as store:

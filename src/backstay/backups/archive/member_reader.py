@@ -95,7 +95,7 @@ class Members(Closing):
                 f"etcd has compacted revision {end.revision}, after which the archive must continue; the oldest "
                 f"revision left is {problem.compact_revision}"
             ) from None
-        except (errors.BackstayError, HistoryEndsError):
+        except errors.BackstayError, HistoryEndsError:
             self._use_next()
             raise
 

@@ -136,6 +136,6 @@ def _files(directory: Path) -> Iterator[_File]:
             end = End(int(value["revision"]), prints, bool(value["deletion"]))
             keys = frozenset(map(str, value["keys"])) if "keys" in value else None
             number = int(value.get("number", 0))
-        except (OSError, ValueError, TypeError, KeyError):
+        except OSError, ValueError, TypeError, KeyError:
             continue
         yield _File(number, written, Root(match[1], int(match[2]), end, keys))

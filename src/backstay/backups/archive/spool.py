@@ -163,7 +163,7 @@ class Spool:
             return True
         try:
             number = int((self.directory / f"trust-{entry.epoch}").read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             number = 1  # version 0.2 did not write the file
         return self._repository.is_sealed and number < trust.number
 

@@ -93,7 +93,7 @@ def read_reports(state: Path, cluster: str) -> Mapping[str, ArchiveReport]:
     for path in sorted(StateDirectory(state).archive_reports(cluster).glob("*")):
         try:
             found[path.name] = _decode(json.loads(path.read_bytes()))
-        except (OSError, ValueError, TypeError, KeyError):
+        except OSError, ValueError, TypeError, KeyError:
             continue
     return found
 

@@ -44,7 +44,7 @@ class Watch(Closing):
     def __init__(
         self,
         start: int,
-        portions: Generator[Portion, None, None],
+        portions: Generator[Portion],
         cancel: Callable[[], None] = lambda: None,
         *,
         buffer_bytes: int = BUFFER_BYTES,
@@ -106,7 +106,7 @@ class Watch(Closing):
     def _has_no_more_for_now(self) -> bool:
         return self._size >= self._buffer_bytes or self._has_read_all or self.problem is not None
 
-    def _run(self, portions: Generator[Portion, None, None]) -> None:
+    def _run(self, portions: Generator[Portion]) -> None:
         try:
             with closing(portions):
                 for portion in portions:
@@ -162,7 +162,7 @@ class Watch(Closing):
 # place of an event in its revision is the sub revision.
 
 
-def _portions_of(batches: Iterable[WatchBatch]) -> Generator[Portion, None, None]:
+def _portions_of(batches: Iterable[WatchBatch]) -> Generator[Portion]:
     numbering = Numbering()
     asked_at = time.monotonic()
     for batch in batches:

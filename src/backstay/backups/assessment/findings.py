@@ -70,5 +70,5 @@ def describe(assessment: Assessment, secrets: int = 0) -> str:
         Answer.NO: "it lacks a file",
         Answer.ELSEWHERE: "Kubernetes' CA and service-account key are not in it",
     }
-    *first, last = filter(None, map(dict.get, (current, readable, complete), assessment))
+    *first, last = filter(None, map(dict.get, (current, readable, complete), assessment, strict=True))
     return ", ".join((*first, f"and {last}")) if first else last

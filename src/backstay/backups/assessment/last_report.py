@@ -57,7 +57,7 @@ def save_report(file: Path | None, report: AssessmentReport, backup: str) -> Non
     try:
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         rewrite(LocalDisk(), file, json.dumps(fields).encode(), mode=0o600)
-    except (OSError, errors.BackstayError):
+    except OSError, errors.BackstayError:
         with contextlib.suppress(OSError):
             file.unlink()
 
@@ -77,7 +77,7 @@ def read_report(file: Path) -> AssessmentReport | None:
             lost={path: datetime.fromisoformat(since) for path, since in fields.get("lost", {}).items()},
             member=str(fields.get("member", "")),
         )
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return None
 
 

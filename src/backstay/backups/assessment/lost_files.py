@@ -60,5 +60,5 @@ def _is_lost_on_host(path: str, file: UsableFile, host: HostFiles) -> bool:
     """A file that is still there is only no longer chosen, by a flag or by `companions`."""
     try:
         return not is_usable(path, file.kind, host.read_bytes(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return not path.endswith((".crt", ".pub"))  # these are public, and a flag names each one that matters

@@ -29,6 +29,6 @@ def read_host_keys(files: HostFiles, found: EtcdHost) -> HostKeys | None:
         places = places_of(layout_of(files, found) or "etcd", files, found)
         path = next((place.pattern for place in places if place.kind == ENCRYPTION), "")
         text = files.read(path) if path and files.may_exist(path) else ""
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return HostKeys(path=path, text=text, etcd_prefix=clean_prefix(prefix), has_api_server=bool(server or path))

@@ -233,7 +233,7 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
                 program = next((name for name in CONTROL_PLANE if container.arguments_of(name) is not None), "")
                 words = container.arguments_of(program) if program else container.words
                 yield from _of_flags(files, program, words or (), container.on_host)
-        except (OSError, ValueError):  # discovery reports it; the backup must still have the key of its Secrets
+        except OSError, ValueError:  # discovery reports it; the backup must still have the key of its Secrets
             yield from _encryption_in(files, [manifest])
     for program in CONTROL_PLANE:
         if program != "etcd":
@@ -382,5 +382,5 @@ def _encryption_in(files: HostFiles, settings: Iterable[str]) -> Iterator[Place]
 def _text(files: HostFiles, path: str) -> str:
     try:
         return files.read(path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""

@@ -15,7 +15,7 @@ import threading
 from collections.abc import Callable, Hashable
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from backstay.errors import BackstayError
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
@@ -32,9 +32,6 @@ class Computed(NamedTuple):
 
     classification: Classification
     file: CanonicalFile
-
-
-Result = TypeVar("Result")
 
 
 class _LeftError(Exception):
@@ -86,7 +83,7 @@ class Computing(Closing):
                 self._fingerprint = fingerprint_of(store, known.index if known is not None else None)
             return self._fingerprint
 
-    def once(self, name: Hashable, work: Callable[[], Result]) -> Result:
+    def once[Result](self, name: Hashable, work: Callable[[], Result]) -> Result:
         """The result of `work`, which only the first caller with this `name` does."""
         with self._lock:
             if name not in self._results:
@@ -107,7 +104,7 @@ class Computing(Closing):
         building, self._building = self._building, None
         try:
             return None if building is None else building.result()
-        except (BackstayError, OSError):
+        except BackstayError, OSError:
             return None
 
 

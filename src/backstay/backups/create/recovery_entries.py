@@ -42,6 +42,6 @@ def _with_discarded(entry: Entry, recovery: RecoveryRecord) -> Entry:
     try:
         begin = datetime.fromisoformat(recovery.source_time)
         end = None if recovery.lost_seconds is None else begin + timedelta(seconds=recovery.lost_seconds)
-    except (ValueError, OverflowError):  # the time is empty if nothing was discarded
+    except ValueError, OverflowError:  # the time is empty if nothing was discarded
         return entry
     return replace(entry, restored=begin, last_discarded=end)

@@ -10,7 +10,6 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import TypeVar
 
 from backstay import errors
 from backstay.backups.deletions.changes import Change, Changes
@@ -40,7 +39,6 @@ from backstay.text.typed_json import from_json, to_json
 from backstay.text.values import Revision
 
 _log = logging.getLogger(__name__)
-Content = TypeVar("Content")
 
 _MOST_COUNTED = 20
 """For so many deletions, one look counts the objects in etcd. The others get the count of the last backup: saving is urgent."""
@@ -292,7 +290,7 @@ def _decode_log(data: bytes) -> DeletionLog:
     return from_json(DeletionLog, json.loads(data), ignores_unknown=True)
 
 
-def _read(file: Path, decode: Callable[[bytes], Content]) -> Content | None:
+def _read[Content](file: Path, decode: Callable[[bytes], Content]) -> Content | None:
     try:
         return decode(file.read_bytes())
     except FileNotFoundError:

@@ -126,7 +126,7 @@ def _archive(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     """The Deployment that runs the archive. An update ends the old pod before it starts the new pod (`Recreate`)."""
     labels = _labels(deployment.name, "archive")
     words = _words(deployment, ["backstay", "archive", "--cluster", deployment.cluster])
-    pod = _pod(deployment, options, words) | {"restartPolicy": "Always"}
+    pod: KubernetesObject = _pod(deployment, options, words) | {"restartPolicy": "Always"}
     # The archive reads its configuration only once. With another one, Kubernetes starts a new pod.
     annotations = {"checksum/configuration": hashlib.sha256(deployment.configuration.encode()).hexdigest()}
     if options.signing_key_secret:

@@ -28,7 +28,7 @@ def without_node(
     (container,) = pod["containers"]
     pairs = [pair for pair in zip(pod["volumes"], container["volumeMounts"], strict=True) if "hostPath" not in pair[0]]
     pairs += _volumes(deployment, service)
-    ordinary = {key: value for key, value in pod.items() if key not in _OF_NODE} | {
+    ordinary: KubernetesObject = {key: value for key, value in pod.items() if key not in _OF_NODE} | {
         "affinity": _beside_the_others(deployment),
         "securityContext": pod["securityContext"] | {"runAsNonRoot": True},
         "containers": [container | {"securityContext": RESTRICTED, "volumeMounts": [mount for _, mount in pairs]}],

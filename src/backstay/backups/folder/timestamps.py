@@ -216,7 +216,7 @@ def _moment(day: date, clock: re.Match[str], zone: tzinfo) -> datetime | None:
             day.year, day.month, day.day, hour, int(parts["minute"]), int(parts["second"] or 0), tzinfo=where
         )
         return time.astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -101,10 +101,8 @@ def digest_of(path: Path) -> tuple[int, str]:
 
 
 def _zstd() -> _Compressor:
-    if sys.version_info >= (3, 14):
-        from compression import zstd
-    else:
-        from backports import zstd
+    from compression import zstd
+
     # The checksum lets `zstd -t` find damage without backstay.
     compressor: _Compressor = zstd.ZstdCompressor(options={zstd.CompressionParameter.checksum_flag: 1})
     return compressor

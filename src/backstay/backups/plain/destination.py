@@ -204,7 +204,7 @@ def _fetched(destination: Destination, name: str) -> bytes:
     """The bytes of a record; empty if it was deleted, or is too large for a record."""
     try:
         return read_all(destination.store, name, limit_bytes=LONGEST_BYTES)
-    except (errors.BlobNotFound, errors.BlobTooLarge):
+    except errors.BlobNotFound, errors.BlobTooLarge:
         return b""
 
 

@@ -118,7 +118,7 @@ def comparison_of(data: bytes) -> RecordedComparison:
         return RecordedComparison(
             Comparison(Outcome(fields["outcome"]), other, series, number), held, _count(fields.get("keys"))
         )
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return RecordedComparison()
 
 
@@ -177,7 +177,7 @@ def assessment_of(data: bytes) -> Assessment:
     """The assessment in a record. Earlier releases have written none."""
     try:
         return Assessment(*(Answer(_decoded(data)["backstay"]["assessment"][name]) for name in Assessment._fields))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return NOT_ASSESSED
 
 
@@ -194,7 +194,7 @@ def hash_when_saved(data: bytes, backup: str) -> tuple[int, int] | None:
 def _decoded(data: bytes) -> Any:
     try:
         return json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 
@@ -217,5 +217,5 @@ def _time(value: object) -> datetime | None:
     try:
         time = datetime.fromisoformat(value)
         return time.astimezone(UTC) if time.tzinfo is not None else None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

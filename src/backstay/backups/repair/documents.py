@@ -132,7 +132,7 @@ def _missed_sequence(repository: Repository, lineage: str, seen: SeenManifests) 
     try:
         if lineage in seen:
             require_seen(repository, lineage, *seen[lineage])
-    except (errors.RepositoryRolledBack, errors.ObjectDamaged):
+    except errors.RepositoryRolledBack, errors.ObjectDamaged:
         return seen[lineage][0]
     return 0
 

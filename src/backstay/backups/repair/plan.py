@@ -271,7 +271,7 @@ def _can_decrypt(repository: Repository, run: RunReference) -> bool:
     """Anybody can encrypt a wrong key to a recipient, so only an intact run proves that the key from a slot is right."""
     try:
         RunReader(repository.store, run.name, run.size, run.kind, repository=repository.id, keys=repository.key_of)
-    except (errors.KeyUnavailable, errors.ObjectDamaged):
+    except errors.KeyUnavailable, errors.ObjectDamaged:
         return False
     return True
 

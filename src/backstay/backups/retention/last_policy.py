@@ -22,7 +22,7 @@ def last_policy(directory: Path, cluster: str) -> Policy | None:
     """The policy of `cluster` in the state `directory` of a repository; None if it is missing or damaged."""
     try:
         return _decode(_file(directory, cluster).read_bytes())
-    except (OSError, ValueError, KeyError, TypeError, AttributeError, OverflowError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError, OverflowError:
         return None
 
 

@@ -145,7 +145,7 @@ def carry_locks(source: Repository, copy: Repository, now: datetime) -> Locked:
     try:
         if not catalogue.points or (source.store.locked_until(object_names.DESCRIPTION) or now) <= now:
             return Locked()
-    except (errors.LockUnsupported, errors.StorageDenied):  # such credentials have set no lock either
+    except errors.LockUnsupported, errors.StorageDenied:  # such credentials have set no lock either
         return Locked()
     active = _active_holds(copy, now)
     kept = uncompared_points(copy, catalogue).union(*(hold.points for hold in active))

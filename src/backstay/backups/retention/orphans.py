@@ -80,7 +80,7 @@ def _unused_slots(
             continue
         try:
             header = decode_header(b"".join(repository.store.get(name, length=HEADER_SIZE)), name)
-        except (errors.ObjectDamaged, errors.BlobNotFound, errors.RepositoryNewer):
+        except errors.ObjectDamaged, errors.BlobNotFound, errors.RepositoryNewer:
             return  # this run may need any of the slots
         unused_epochs.discard(header.epoch)
         if not unused_epochs:

@@ -43,7 +43,7 @@ def _read_setting(requests: BucketRequests, query: str, tag: str) -> Element | N
         if code_of(answer) == f"NoSuch{tag}":
             return Element(tag)
         root = fromstring(answer.body)
-    except (errors.BackstayError, ParseError):
+    except errors.BackstayError, ParseError:
         return None
     return root if answer.status == 200 and root.tag.endswith(tag) else None
 

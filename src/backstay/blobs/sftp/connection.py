@@ -13,7 +13,7 @@ import threading
 from collections.abc import Coroutine, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import asyncssh
 from asyncssh.constants import OPEN_CONNECT_FAILED
@@ -24,8 +24,6 @@ from backstay.errors.suggest import ROUTINE, suggest
 from backstay.https.pem import tidy_pem
 from backstay.runtime.small_files import read_small
 from backstay.text.encoding import decode_leniently
-
-T = TypeVar("T")
 
 KEEPALIVE_SECONDS, KEEPALIVES = 15.0, 4  # finds a dead connection after a minute
 CONNECT_SECONDS = 20.0
@@ -76,7 +74,7 @@ class SftpConnection:
         options = self.options
         return f"sftp://{options.user}@{options.host}:{options.port}/{options.directory.lstrip('/')}"
 
-    def run(self, work: Coroutine[Any, Any, T], name: str) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T], name: str) -> T:
         """Run `work` in the thread of the connection. `name` is the blob for the error message, or empty for the directory."""
         with self._lock:
             if self._loop is None:
@@ -142,7 +140,7 @@ class SftpConnection:
         question = session.client.statvfs(self._root)
         try:
             answer = asyncio.run_coroutine_threadsafe(question, loop).result()
-        except (asyncssh.Error, OSError):
+        except asyncssh.Error, OSError:
             return False
         free, total_files = (answer.bavail or 0) * (answer.frsize or 0), answer.files or 0
         return free < CHUNK_BYTES or (not answer.favail and total_files > 0)

@@ -136,7 +136,7 @@ class SftpStore:
             if not await client.lexists(str(directory)):
                 try:
                     await client.mkdir(str(directory), asyncssh.SFTPAttrs(permissions=0o700))
-                except (asyncssh.SFTPFailure, asyncssh.SFTPFileAlreadyExists):
+                except asyncssh.SFTPFailure, asyncssh.SFTPFileAlreadyExists:
                     if not await client.lexists(str(directory)):  # otherwise another writer has just created it
                         raise
             if not await client.isdir(str(directory)):
@@ -159,7 +159,7 @@ class SftpStore:
         try:
             try:
                 await client.link(temporary, final)
-            except (asyncssh.SFTPOpUnsupported, asyncssh.SFTPPermissionDenied, asyncssh.SFTPFailure):
+            except asyncssh.SFTPOpUnsupported, asyncssh.SFTPPermissionDenied, asyncssh.SFTPFailure:
                 # A disk without hard links (vfat, exFAT, some NAS) reports any of these errors. A plain rename also refuses
                 # an existing name.
                 if await client.lexists(final):

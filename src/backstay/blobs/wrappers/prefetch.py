@@ -12,14 +12,11 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TypeVar
 
 from backstay.errors.known_values import with_known_values
 
-T = TypeVar("T")
 
-
-def ahead(calls: Iterable[Callable[[], T]], at_once: int) -> Iterator[Callable[[], T]]:
+def ahead[T](calls: Iterable[Callable[[], T]], at_once: int) -> Iterator[Callable[[], T]]:
     """For each of `calls`, in their order, a function that returns the result of the call.
 
     If the caller stops early, the remaining calls are cancelled; those that have begun end in the background.

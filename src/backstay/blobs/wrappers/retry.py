@@ -15,7 +15,7 @@ import random
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from itertools import zip_longest
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, can_repeat, list_after, pieces
@@ -25,8 +25,6 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 
 _log = logging.getLogger(__name__)
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +149,7 @@ class RetryingStore(ForwardingStore):
     def _trial(self) -> _Trial:
         return _Trial(self._policy, self._clock, self._random)
 
-    def _with_retries(self, call: Callable[[], T]) -> T:
+    def _with_retries[T](self, call: Callable[[], T]) -> T:
         trial = self._trial()
         while True:
             try:

@@ -64,7 +64,7 @@ def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -
         for question in choose(questions, practice.progress.quiz, count):
             try:
                 was_right = _ask(question, lab)
-            except (click.Abort, EOFError):
+            except click.Abort, EOFError:
                 break
             asked += 1
             right += was_right

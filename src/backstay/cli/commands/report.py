@@ -91,7 +91,7 @@ def _time_before(text: str, option: str, end: datetime, limit: str = "in the pas
     next_step = "write a period such as 90d, 6mo or 1y, or a date such as 2026-01-01"
     try:
         return end - Period.parse(text).length
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         try:
             time = given_time(text, option)
         except errors.Usage as problem:

@@ -18,7 +18,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from backstay.resolve.copy_choice import CopyChoice
     from backstay.resolve.kits import KitFile
 
-Result = TypeVar("Result")
 
 KEYS = "Keys and state"
 NETWORK = "Network"
@@ -103,7 +102,7 @@ class RepositoryCall(Call):
 
         return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 
-    def change_trust(
+    def change_trust[Result](
         self, kit_files: Sequence[Path], work: Callable[[RepositoryPlace, KitFile], Result], copies: AllCopies
     ) -> dict[str, Result]:
         """The result of `work` in each repository of `copies`, with its kit. The kit opens the backups too."""

@@ -23,7 +23,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from enum import Enum
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -37,8 +37,6 @@ from backstay.resolve.connection_options import ConnectionSettings, duration_sec
 
 CONNECTION = "Connection (also from BACKSTAY_* and ETCDCTL_* variables)"
 OUTPUT = "Output"
-
-Choice = TypeVar("Choice", bound=Enum)
 
 
 class Format(Enum):
@@ -303,7 +301,7 @@ def _word(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _output(
+def _output[Choice: Enum](
     function: CommandBody,
     formats: type[Choice],
     default: Choice,

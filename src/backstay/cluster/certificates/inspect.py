@@ -201,7 +201,7 @@ def _key_fits(certificate: x509.Certificate, key: Path | None) -> bool | None:
         return None
     try:
         private = load_pem_private_key(_bytes(key), password=None)
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None  # another check reports an unreadable key
     return private.public_key().public_bytes(*_KEY_FORM) == certificate.public_key().public_bytes(*_KEY_FORM)
 
@@ -225,7 +225,7 @@ def _key_problem(key: Path) -> str:
 def _is_issued_by(chain: Sequence[x509.Certificate], authority: Path | None) -> bool | None:
     try:
         return is_trusted(chain, x509.load_pem_x509_certificates(_bytes(authority))) if authority is not None else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

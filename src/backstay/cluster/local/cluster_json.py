@@ -141,7 +141,7 @@ def load_cluster(directory: Path) -> LocalCluster:
     try:
         with path.open("rb") as file:
             content = file.read(SIZE_LIMIT_BYTES)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         raise errors.CLUSTER_ABSENT.error(
             f"`{directory}` contains no cluster that `backstay cluster up` has created", where=str(path)
         ) from None

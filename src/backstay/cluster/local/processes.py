@@ -144,7 +144,7 @@ def _noted(path: Path) -> ProcessIdentity | None:
     try:
         said = json.loads(path.read_bytes()[:4096])
         return ProcessIdentity(int(said["pid"]), int(said["start_ticks"]), str(said["boot"]))
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return None  # never started, or the file was incomplete after a power failure
 
 

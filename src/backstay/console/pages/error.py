@@ -45,5 +45,5 @@ def _scale(visit: Visit) -> dict[str, Any]:
     try:
         with visit.state() as state:
             return {"ruler": ruler_of(visit, state), "moment": visit.moment, "revision": int(state.objects.revision)}
-    except (errors.BackstayError, RedirectRequired):
+    except errors.BackstayError, RedirectRequired:
         return {}

@@ -128,7 +128,7 @@ class AwsKms:
     def _bytes(self, answer: Mapping[str, Any] | None, name: str) -> bytes:
         try:
             return base64.b64decode(str((answer or {}).get(name, "")), validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             raise self._failed(f"the answer of AWS KMS has no {name}") from None
 
     def _failed(self, why: str) -> errors.BackstayError:

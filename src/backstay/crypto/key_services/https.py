@@ -76,6 +76,6 @@ def object_of(answer: HttpResponse) -> dict[str, Any] | None:
     """The JSON object in an answer: empty if the body is empty, None if the body is not a JSON object."""
     try:
         parsed = json.loads(answer.body or b"{}")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return parsed if isinstance(parsed, dict) else None

@@ -65,7 +65,7 @@ class VaultTransit:
             return None
         try:
             return base64.b64decode(str(data.get("plaintext", "")), validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             raise self._failed("the answer of Vault is not Base64") from None
 
     def _call(self, operation: str, content: Mapping[str, str]) -> tuple[int, dict[str, Any]]:

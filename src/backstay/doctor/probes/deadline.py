@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from backstay.errors.suggest import NO_COMMAND, Command
 from backstay.host.probe import PROGRAM_SECONDS, Probe
-
-T = TypeVar("T")
 
 TOTAL_SECONDS = 20.0
 """For all probes together. With the search for silent mounts and the start of Python, doctor answers within 30 seconds."""
@@ -21,7 +18,7 @@ class Probes:
     def __init__(self, seconds: float | None = None) -> None:
         self._deadline = time.monotonic() + (TOTAL_SECONDS if seconds is None else seconds)
 
-    def start(
+    def start[T](
         self, what: str, work: Callable[[], T], look: Command = NO_COMMAND, *, calls_program: bool = False
     ) -> Probe[T]:
         """Begin to find out `what`. `look` is the command with which a person finds it out."""

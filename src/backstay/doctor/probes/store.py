@@ -301,7 +301,7 @@ def _in_raft_snapshot(snap: Path) -> History:
             return History(v2_keys=raft_snapshot.custom_content(raft_snapshot.decode_file(path.read_bytes()).data))
         except PermissionError as problem:
             return History(unread=str(problem))
-        except (OSError, FormatError):
+        except OSError, FormatError:
             continue
     return History()
 

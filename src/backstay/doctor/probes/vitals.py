@@ -92,7 +92,7 @@ def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
             return list(pool.map(lambda target: _observed(target, seconds, facts, host, clock), targets))
 
         is_alone_and_quiet = len(targets) == 1 and not _has_had_delays(targets[0].vitals)
-        targets = list(map(_joined, observe(0 if is_alone_and_quiet else GLANCE_SECONDS), of_hosts))
+        targets = list(map(_joined, observe(0 if is_alone_and_quiet else GLANCE_SECONDS), of_hosts, strict=True))
         if _is_suspect([target.vitals for target in targets], facts):
             targets = observe(WATCH_SECONDS)
     members = [target.vitals for target in targets]

@@ -68,7 +68,7 @@ def read_history(file: Path) -> WatchHistory:
     """Empty if the file is missing or damaged: the next samples replace it."""
     try:
         return from_json(WatchHistory, json.loads(read_note(file)), ignores_unknown=True)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return WatchHistory()
 
 

@@ -8,7 +8,8 @@ import time
 from collections import deque
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
-from typing import Generic
+
+from google.protobuf.message import Message
 
 from backstay import errors
 from backstay.etcd import grpc_errors
@@ -17,7 +18,7 @@ from backstay.etcd.asynchronous.tasks import Mutex, pause
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.grpc_errors import MOST_LOGINS, NO_LEADER, CallFailed, StatusCode
 from backstay.etcd.messages import methods
-from backstay.etcd.messages.methods import CallShape, Method, Request, Response
+from backstay.etcd.messages.methods import CallShape, Method
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import PASSED_OVER, together
 from backstay.etcd.transport.diagnosis import after_answers
@@ -42,7 +43,7 @@ class AsyncLink:
     login_lock: Mutex = field(default_factory=Mutex)
     "It belongs to the endpoint, so that a login at a frozen member does not delay one at another."
 
-    def open(
+    def open[Request: Message, Response](
         self, method: Method[Request, Response], seconds: float | None, token: str, *, requires_leader: bool
     ) -> AsyncRunningCall:
         """Begin a call on the connection."""
@@ -50,7 +51,7 @@ class AsyncLink:
         return self.connection.open(method.path, seconds=seconds, token=token, requires_leader=requires_leader)
 
 
-class AsyncStream(AsyncIterator[Response], Generic[Request, Response]):
+class AsyncStream[Request: Message, Response](AsyncIterator[Response]):
     """A running call with a stream of answers; failures are raised as `CallFailed`."""
 
     def __init__(self, link: AsyncLink, call: AsyncRunningCall, method: Method[Request, Response], token: str) -> None:
@@ -105,7 +106,7 @@ class AsyncCaller:
             if link.connection is not None:
                 link.connection.close()
 
-    async def unary(
+    async def unary[Request: Message, Response](
         self,
         method: Method[Request, Response],
         request: Request,
@@ -150,7 +151,7 @@ class AsyncCaller:
                 waiting += self._candidates(endpoint)
         raise self._failure(problems, method.name)
 
-    async def stream(
+    async def stream[Request: Message, Response](
         self,
         method: Method[Request, Response],
         request: Request,
@@ -271,7 +272,7 @@ class AsyncCaller:
             why="no member that answers has a leader; the request had no effect",
         )
 
-    async def _send(
+    async def _send[Request: Message, Response](
         self, link: AsyncLink, method: Method[Request, Response], request: Request, seconds: float, *, has_choice: bool
     ) -> Response:
         requires_leader = self.options.requires_leader or (has_choice and method.needs_leader(request))
@@ -287,7 +288,7 @@ class AsyncCaller:
                 if logins > MOST_LOGINS or not problem.wants_new_token or (not self.forget_token(token)):
                     raise
 
-    async def _logged(
+    async def _logged[Request: Message, Response](
         self, link: AsyncLink, method: Method[Request, Response], request: Request, call: AsyncRunningCall
     ) -> Response:
         if not _log.isEnabledFor(logging.INFO):
@@ -295,7 +296,7 @@ class AsyncCaller:
         with log_request(_log, f"{method.name} at {link.endpoint}", quoted=(CallFailed,)):
             return await self._exchange(link, method, request, call)
 
-    async def _exchange(
+    async def _exchange[Request: Message, Response](
         self, link: AsyncLink, method: Method[Request, Response], request: Request, call: AsyncRunningCall
     ) -> Response:
         """Send one request, and read one answer. A call that could stream more is cancelled afterwards."""

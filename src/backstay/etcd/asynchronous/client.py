@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from google.protobuf.message import Message
+
 from backstay.etcd.asynchronous.auth import AsyncAuth
 from backstay.etcd.asynchronous.calls import AsyncCaller
 from backstay.etcd.asynchronous.cluster import AsyncCluster
@@ -10,7 +12,7 @@ from backstay.etcd.asynchronous.lease import AsyncLease
 from backstay.etcd.asynchronous.maintenance import AsyncMaintenance
 from backstay.etcd.asynchronous.watch import AsyncWatcher
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
-from backstay.etcd.messages.methods import Method, Request, Response
+from backstay.etcd.messages.methods import Method
 from backstay.etcd.messages.watch import WatchRequest
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import AsyncClosing
@@ -58,7 +60,7 @@ class AsyncClient(AsyncClosing):
         )
         return AsyncWatcher(self._caller, request)
 
-    async def exchange(
+    async def exchange[Request: Message, Response](
         self,
         method: Method[Request, Response],
         request: Request,

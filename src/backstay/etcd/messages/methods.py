@@ -8,17 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum
-from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.timeouts import Deadline
 from backstay.runtime.quick_dataclass import dataclass
-
-Request = TypeVar("Request", bound=Message)
-Response = TypeVar("Response")
-ResponseMessage = TypeVar("ResponseMessage", bound=Message)
 
 
 class CallShape(Enum):
@@ -30,7 +25,7 @@ class CallShape(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Method(Generic[Request, Response]):
+class Method[Request: Message, Response]:
     """One call of etcd. `repeatable` means that sending it twice has no side effect."""
 
     path: str
@@ -67,7 +62,7 @@ class Method(Generic[Request, Response]):
         return request.SerializeToString()
 
 
-def _method(
+def _method[Request: Message, ResponseMessage: Message](
     path: str,
     request: type[Request],
     response: type[ResponseMessage],

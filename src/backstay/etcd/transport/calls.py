@@ -20,14 +20,15 @@ import time
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Generic
+
+from google.protobuf.message import Message
 
 from backstay import errors
 from backstay.etcd import grpc_errors
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.grpc_errors import MOST_LOGINS, NO_LEADER, CallFailed, StatusCode
 from backstay.etcd.messages import methods
-from backstay.etcd.messages.methods import CallShape, Method, Request, Response
+from backstay.etcd.messages.methods import CallShape, Method
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.threads import Mutex, pause
 from backstay.etcd.transport.connection import Connection, RunningCall
@@ -58,7 +59,7 @@ class Link:
     login_lock: Mutex = field(default_factory=Mutex)
     """It belongs to the endpoint, so that a login at a frozen member does not delay one at another."""
 
-    def open(
+    def open[Request: Message, Response](
         self, method: Method[Request, Response], seconds: float | None, token: str, *, requires_leader: bool
     ) -> RunningCall:
         """Begin a call on the connection."""
@@ -66,7 +67,7 @@ class Link:
         return self.connection.open(method.path, seconds=seconds, token=token, requires_leader=requires_leader)
 
 
-class Stream(Iterator[Response], Generic[Request, Response]):
+class Stream[Request: Message, Response](Iterator[Response]):
     """A running call with a stream of answers; failures are raised as `CallFailed`."""
 
     def __init__(self, link: Link, call: RunningCall, method: Method[Request, Response], token: str) -> None:
@@ -126,7 +127,7 @@ class Caller:
         if not self._is_closed:
             self.close()
 
-    def unary(
+    def unary[Request: Message, Response](
         self,
         method: Method[Request, Response],
         request: Request,
@@ -171,7 +172,7 @@ class Caller:
                 waiting += self._candidates(endpoint)
         raise self._failure(problems, method.name)
 
-    def stream(
+    def stream[Request: Message, Response](
         self,
         method: Method[Request, Response],
         request: Request,
@@ -290,7 +291,7 @@ class Caller:
             why="no member that answers has a leader; the request had no effect",
         )
 
-    def _send(
+    def _send[Request: Message, Response](
         self, link: Link, method: Method[Request, Response], request: Request, seconds: float, *, has_choice: bool
     ) -> Response:
         requires_leader = self.options.requires_leader or (has_choice and method.needs_leader(request))
@@ -306,13 +307,17 @@ class Caller:
                 if logins > MOST_LOGINS or not problem.wants_new_token or not self.forget_token(token):
                     raise
 
-    def _logged(self, link: Link, method: Method[Request, Response], request: Request, call: RunningCall) -> Response:
+    def _logged[Request: Message, Response](
+        self, link: Link, method: Method[Request, Response], request: Request, call: RunningCall
+    ) -> Response:
         if not _log.isEnabledFor(logging.INFO):  # a program may make thousands of calls a second
             return self._exchange(link, method, request, call)
         with log_request(_log, f"{method.name} at {link.endpoint}", quoted=(CallFailed,)):
             return self._exchange(link, method, request, call)
 
-    def _exchange(self, link: Link, method: Method[Request, Response], request: Request, call: RunningCall) -> Response:
+    def _exchange[Request: Message, Response](
+        self, link: Link, method: Method[Request, Response], request: Request, call: RunningCall
+    ) -> Response:
         """Send one request, and read one answer. A call that could stream more is cancelled afterwards."""
         is_unary = method.kind is CallShape.UNARY
         try:

@@ -122,7 +122,7 @@ class Connection:
                 with self._lock:
                     data, self._session.out = bytes(self._session.out), bytearray()
                 self._wire.socket.sendall(self._wire.sealed(data))
-            except (OSError, ValueError):  # the reading thread finds out why
+            except OSError, ValueError:  # the reading thread finds out why
                 with contextlib.suppress(OSError):
                     self._wire.socket.shutdown(socket.SHUT_RDWR)
                 return

@@ -117,7 +117,7 @@ def _is_nameless(endpoint: Endpoint) -> bool:
         )
     except x509.ExtensionNotFound:
         return True
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return False
 

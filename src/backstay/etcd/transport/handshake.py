@@ -55,7 +55,7 @@ def open_wire(
     while True:
         try:
             return _attempt(endpoint, context, server_name, ends)
-        except (ssl.SSLError, socket.gaierror):
+        except ssl.SSLError, socket.gaierror:
             raise
         except (OSError, NoGreeting) as problem:
             pause = next(pauses, _PAUSES[-1] if patient else None)
@@ -94,7 +94,7 @@ def _through_proxy(endpoint: Endpoint, ends: float) -> socket.socket | None:
     try:
         proxy = proxy_for(f"https://{endpoint.address}")
         return tunnel(proxy, endpoint.address, max(0.001, ends - time.monotonic()) / 2) if proxy is not None else None
-    except (OSError, UnsupportedProxy):
+    except OSError, UnsupportedProxy:
         return None
 
 

@@ -29,7 +29,7 @@ def keys_rise(keys: tuple[bytes, ...], lower: bytes, upper: bytes | None) -> boo
         lower <= keys[0]
         and (upper is None or keys[-1] < upper)
         and max(map(len, keys)) <= layout.MAX_KEY_SIZE
-        and all(map(operator.lt, keys, keys[1:]))
+        and all(map(operator.lt, keys, keys[1:], strict=False))
     )
 
 

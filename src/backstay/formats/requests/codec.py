@@ -7,7 +7,7 @@ a member of a oneof, is written whenever it is set, even if it is empty.
 from __future__ import annotations
 
 from enum import Enum, auto
-from typing import Any, ClassVar, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 from backstay.errors import FormatError
 from backstay.formats import protowire
@@ -46,8 +46,6 @@ class Message:
     """The fields, in ascending order of their numbers."""
 
 
-AnyMessage = TypeVar("AnyMessage", bound=Message)
-
 _BY_NUMBER: dict[type[Message], dict[int, Field]] = {}
 """The fields of each kind of message that was decoded."""
 
@@ -75,7 +73,7 @@ def _encode_value(field: Field, value: Any) -> bytes:
     return protowire.int_field(field.number, int(value))
 
 
-def decode(kind: type[AnyMessage], data: bytes, depth: int = 0) -> AnyMessage:
+def decode[AnyMessage: Message](kind: type[AnyMessage], data: bytes, depth: int = 0) -> AnyMessage:
     """The message of class `kind` in `data`; unknown fields are ignored, as in etcd. Raises `FormatError`."""
     if depth > MAX_DEPTH:
         raise FormatError(f"messages are nested more than {MAX_DEPTH} deep", offset=0)

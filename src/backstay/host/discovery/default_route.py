@@ -52,14 +52,14 @@ def local_addresses(files: HostFiles) -> list[str]:
     """The IPv4 addresses of this host; none if they cannot be read."""
     try:
         return addresses_in(files.read("/proc/net/fib_trie"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
 
 
 def _routes(files: HostFiles) -> list[list[str]]:
     try:
         return [line.split() for line in files.read("/proc/net/route").splitlines()[1:]]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
 
 
@@ -72,7 +72,7 @@ def _address_in(rows: list[list[str]], files: HostFiles) -> str:
 def _index_of(interface: str, files: HostFiles) -> int:
     try:
         return int(files.read(f"/sys/class/net/{interface}/ifindex"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
 
 

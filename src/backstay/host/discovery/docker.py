@@ -197,7 +197,7 @@ def _data_root(files: HostFiles) -> str:
 def _read_if_present(files: HostFiles, path: str) -> Mapping[str, object]:
     try:
         return _read(files, path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}
 
 
@@ -226,7 +226,7 @@ def _run_again(created: Mapping[str, object], container: Container, options: Map
 def _runs_etcd(files: HostFiles, path: str) -> bool:
     try:
         container = _container(files, _read(files, path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     image = posixpath.basename(container.image).partition(":")[0]
     if container.name.startswith(_OF_KUBELET) or is_proxy(container.words):

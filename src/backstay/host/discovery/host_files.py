@@ -51,7 +51,7 @@ class HostFiles:
             self.readable_path(host_path).stat()
         except PermissionError:
             return Presence.FORBIDDEN
-        except (OSError, ValueError):  # missing, or not a valid file name
+        except OSError, ValueError:  # missing, or not a valid file name
             return Presence.ABSENT
         return Presence.PRESENT
 

@@ -158,14 +158,14 @@ def _host_name(files: HostFiles) -> str:
     """k0s asks the kernel, whose answer may differ from /etc/hostname. A container that has mounted the host gets its own."""
     try:
         return files.read("/proc/sys/kernel/hostname" if files.root == Path("/") else "/etc/hostname").strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return etcd_flags.DEFAULT_NAME
 
 
 def _configuration(files: HostFiles, path: str) -> object:
     try:
         return load_yaml(files.read(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

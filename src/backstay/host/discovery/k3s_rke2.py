@@ -197,7 +197,7 @@ def _started_as(files: HostFiles, distribution: Distribution) -> tuple[str, syst
         try:
             service = systemd_unit.read_service(files, path) if path is not None else None
             words = service.arguments_of(distribution.program) if service is not None else None
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
         if words is not None and "server" in words:
             return name, service
@@ -221,7 +221,7 @@ def _read_configurations(
         try:
             text = files.read(path)
             configured[path] = etcd_flags.of_yaml(text) if load_yaml(text) is not None else {}
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             continue
         except (OSError, ValueError) as problem:
             unreadable[path] = problem

@@ -40,7 +40,7 @@ def static_pods(files: HostFiles, paths: list[str]) -> Iterator[StaticPod]:
     for path in paths:
         try:
             pod = read_pod(files.read(path))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
         yield StaticPod(files.path(path), pod.name, pod.programs)
 
@@ -50,6 +50,6 @@ def flags_in_unit(files: HostFiles) -> Mapping[str, str]:
     unit = systemd_unit.find_unit(files, "kubelet.service")
     try:
         words = systemd_unit.read_service(files, unit).arguments_of("kubelet") if unit is not None else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}
     return etcd_flags.of_words(words or ())

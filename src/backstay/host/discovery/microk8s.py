@@ -28,7 +28,7 @@ def has_dqlite(files: HostFiles) -> bool:
     """Whether this host runs MicroK8s with dqlite."""
     try:
         return _SOCKET_OF_DQLITE in _etcd_servers(files)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

@@ -57,7 +57,7 @@ def script_text(files: HostFiles, path: str) -> str:
     """The text of a shell script; "" if the file is something else or cannot be read."""
     try:
         text = files.read(path) if path.startswith("/") else ""
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     return text if _SHELL.match(text) else ""
 

@@ -125,7 +125,7 @@ def read_api_server_unit(files: HostFiles, host_path: str) -> Installation:
 def _runs_proxy(files: HostFiles, path: str) -> bool:
     try:
         return is_proxy(systemd_unit.read_service(files, path).words)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 
@@ -137,7 +137,7 @@ def _runs_etcd(files: HostFiles, path: str) -> bool:
             container_of(service.words),
             k0s_snap.settings_from_command(files, service.words),
         )
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return any(start is not None for start in started)
 

@@ -229,5 +229,5 @@ def _specified(text: str, unit: str, files: HostFiles) -> str:
 def _first_line(files: HostFiles, path: str, otherwise: str) -> str:
     try:
         return files.read(path).strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return otherwise

@@ -62,12 +62,12 @@ def _certificates(value: str) -> Iterator[tuple[str, datetime]]:
 
     try:
         pem = base64.b64decode(value, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return
     for found, _ in zip(_PEM.finditer(pem), range(_MOST), strict=False):
         try:
             certificate = x509.load_pem_x509_certificate(found[0])
             subject, until = certificate.subject.rfc4514_string(), certificate.not_valid_after_utc
-        except (ValueError, TypeError, OverflowError, x509.InvalidVersion):
+        except ValueError, TypeError, OverflowError, x509.InvalidVersion:
             continue
         yield subject or "(no subject)", until

@@ -131,7 +131,7 @@ class ValueDecoder:
                 return None
             metadata: JsonObject = MessageReader().read(plan, envelope.data, *span)
             return metadata
-        except (FormatError, RecursionError):
+        except FormatError, RecursionError:
             return None
 
 

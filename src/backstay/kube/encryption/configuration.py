@@ -149,7 +149,7 @@ class _Reader:
         try:
             # Go's decoder ignores line breaks, which `base64` and YAML blocks leave in.
             plain = base64.b64decode(secret.replace("\r", "").replace("\n", ""), validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             self._refuse(f"the secret of key `{name}` is not base64", f"{where}.secret", _about_base64(secret))
         if len(plain) not in KEY_SIZES[kind]:
             sizes = " or ".join(map(str, KEY_SIZES[kind]))

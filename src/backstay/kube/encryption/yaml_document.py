@@ -95,7 +95,7 @@ def _refuse(text: str, why: str, line: int) -> NoReturn:
 class _Loader(yaml.SafeLoader):
     """Recognizes the same numbers and booleans as Go's library."""
 
-    yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - where PyYAML looks
+    yaml_implicit_resolvers: dict[str | None, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - where PyYAML looks
 
 
 for _name, _pattern, _first in (

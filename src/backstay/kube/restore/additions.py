@@ -119,7 +119,7 @@ class Additions:
         for group in groups:
             try:
                 types = list(self._served.stored_types(group))
-            except (errors.ApiForbidden, TypeUnavailable):
+            except errors.ApiForbidden, TypeUnavailable:
                 types = []
                 unlisted += [group] if any(resource.group == group for resource in self._objects.resources) else []
             for kind, endpoint in types:
@@ -129,7 +129,7 @@ class Additions:
                         yield Addition(
                             identity=identity, living=obj, path=endpoint.path(identity.namespace, identity.name)
                         )
-                except (errors.ApiForbidden, TypeUnavailable):
+                except errors.ApiForbidden, TypeUnavailable:
                     unlisted.append(identity_of(kind, endpoint, {}).group_resource)
 
     def _groups(self) -> Sequence[str]:

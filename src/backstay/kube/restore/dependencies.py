@@ -91,7 +91,7 @@ class Confinement:
         endpoint = self._served.find("rbac.authorization.k8s.io/v1", "ClusterRole")
         try:
             return list(self._living.all(endpoint, "ClusterRole")) if endpoint is not None else []
-        except (errors.ApiForbidden, TypeUnavailable):
+        except errors.ApiForbidden, TypeUnavailable:
             return None
 
 

@@ -41,7 +41,7 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
             present = _records(
                 release, (obj for kind in RECORD_KINDS for obj in living.of_kind(kind, release.namespace))
             )
-        except (errors.ApiForbidden, TypeUnavailable):
+        except errors.ApiForbidden, TypeUnavailable:
             if any(step.action is Action.OVERWRITE for step in steps) or any(addition.is_pruned for addition in added):
                 raise
             continue

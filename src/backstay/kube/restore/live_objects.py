@@ -143,7 +143,7 @@ class Living:
         """The cluster's object with the name of `obj`, in the same API version; empty if it cannot be read."""
         try:
             return self.of(Step(obj.identity, Action.LEAVE, stored=obj.json or {}))
-        except (errors.ApiForbidden, TypeUnavailable):
+        except errors.ApiForbidden, TypeUnavailable:
             return {}
 
     def has(self, resource: Resource, namespace: str, name: str) -> bool:

@@ -86,7 +86,7 @@ def _with_dependents(api: ApiServer, served: Served, obstacles: Sequence[Obstacl
     namespaces = {one.identity.namespace for one in candidates}
     try:
         uids = set(_owner_uids(api, served, namespaces.pop() if len(namespaces) == 1 else ""))
-    except (errors.ApiForbidden, TypeUnavailable):
+    except errors.ApiForbidden, TypeUnavailable:
         return candidates
     return [one for one in candidates if text(one.living, "metadata", "uid") in uids]
 

@@ -68,7 +68,7 @@ def _read(path: Path, inode: int, modified: int, size: int) -> Pod | None:
         name = str(body["metadata"]["name"])
         container = body["spec"]["containers"][0]
         words = tuple(str(word) for part in ("command", "args") for word in container.get(part) or ())
-    except (OSError, ValueError, yaml.YAMLError, TypeError, KeyError, IndexError, AttributeError):
+    except OSError, ValueError, yaml.YAMLError, TypeError, KeyError, IndexError, AttributeError:
         return None  # the real kubelet logs this and continues
     if (body.get("apiVersion"), body.get("kind")) != ("v1", "Pod") or not container.get("image"):
         return None

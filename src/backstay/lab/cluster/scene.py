@@ -59,7 +59,7 @@ class Scene:
         """The facts that were recorded when the lab was broken."""
         try:
             stored: dict[str, Any] = json.loads((self.place.behind / _TRUTH).read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return {}
         return stored
 
@@ -216,7 +216,7 @@ def read_containers(behind: Path) -> tuple[Container, ...]:
         return tuple(
             Container(**container) for container in json.loads((behind / CONTAINERS).read_bytes())["containers"]
         )
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return ()
 
 
@@ -229,6 +229,6 @@ def _message(line: str) -> str:
     try:
         entry = json.loads(line)
         text = " ".join(str(entry[name]) for name in ("msg", "error") if entry.get(name))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         text = line
     return text if len(text) <= 160 else f"{text[:157]}..."

@@ -98,7 +98,7 @@ def read_settings(lab_dir: LabDirectory) -> LabSettings | None:
     try:
         stored = json.loads((lab_dir.behind / fence.FILE).read_bytes())
         return LabSettings(**{**stored, "hosts": tuple(stored["hosts"])})
-    except (OSError, ValueError, TypeError, KeyError):
+    except OSError, ValueError, TypeError, KeyError:
         return None
 
 

@@ -161,7 +161,7 @@ def read_supervisor(lab_dir: LabDirectory) -> dict[str, str | int | bool] | None
     """What the last supervisor recorded about itself: pid, room, refused, disk."""
     try:
         stored: dict[str, str | int | bool] = json.loads((lab_dir.behind / FILE).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return stored
 

@@ -43,5 +43,5 @@ def claim_socket(environment: Mapping[str, str]) -> socket.socket | None:
 def _inherited(environment: Mapping[str, str]) -> socket.socket | None:
     try:
         return socket.socket(fileno=int(environment[VARIABLE]))
-    except (KeyError, ValueError, OSError):  # a program in between may have closed it
+    except KeyError, ValueError, OSError:  # a program in between may have closed it
         return None

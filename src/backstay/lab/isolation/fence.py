@@ -56,7 +56,7 @@ def own_ports(directory: str) -> frozenset[int]:
     """The ports of the lab's own servers."""
     try:
         return frozenset(json.loads((Path(directory) / FILE).read_bytes())["ports"].values())
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         return frozenset()
 
 

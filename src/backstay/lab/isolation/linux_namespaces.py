@@ -54,7 +54,7 @@ def mount_disk(mount_point: Path, size_mebibytes: int) -> bool:
     options = f"size={size_mebibytes}m,mode=755".encode()
     try:
         _call("mount", b"tmpfs", bytes(mount_point), b"tmpfs", _NO_SUID | _NO_DEVICES, options)
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return False
     return True
 
@@ -76,7 +76,7 @@ def enter(pid: int, room: str) -> bool:
         for descriptor, (_, kind) in zip(descriptors, _ROOMS, strict=True):
             _call("setns", descriptor, kind)
         os.chdir(here)
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return False
     finally:
         for descriptor in descriptors:

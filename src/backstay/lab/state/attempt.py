@@ -129,7 +129,7 @@ def read_beat(lab_dir: LabDirectory) -> Beat | None:
     """The last sign of life; None if no supervisor has run yet."""
     try:
         return Beat(**json.loads((lab_dir.behind / BEAT).read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None
 
 

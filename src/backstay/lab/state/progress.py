@@ -51,7 +51,7 @@ def read_progress(labs_dir: LabsDirectory) -> Progress:
         stored = json.loads(labs_dir.progress.read_bytes())
         labs = {name: Achievement(**lab) for name, lab in stored["labs"].items()}
         return Progress(str(stored["current"]), labs, dict(stored.get("quiz", {})))
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return Progress()
 
 

@@ -163,7 +163,7 @@ def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
                 snapshot_restore.examine(store, skip_hash_check=False, progress=progress)
                 answer = hash_kv_of(store, Revision(0))
                 data, revision, hashed, compacted = WHOLE, answer.revision, answer.hash, answer.compact_revision
-        except (BackstayError, OSError):
+        except BackstayError, OSError:
             data = DAMAGED
     has_whole_log = data == DAMAGED and not why_log_may_be_cut(wal_directory_of(host), may_be_restored=True)
     return Survivor(
@@ -193,7 +193,7 @@ def end_of_log(directory: Path) -> LogEnd:
             newest = parse_segment_name(names[-1])
             assert newest is not None
             log = read_segments(directory, max(0, newest.first_index - 1), newest=copied)
-    except (BackstayError, OSError):
+    except BackstayError, OSError:
         return NO_LOG
     # If a member has joined later, its log begins with a snapshot from the leader instead of the older entries.
     ends = [EntryId(log.last_term, log.last_index)] if log.last_term else []
@@ -214,7 +214,7 @@ def uncommitted_entries(files: MemberFiles) -> int:
     """
     try:
         log = read_segments(files.log, _BEHIND_ALL, newest=copied)
-    except (BackstayError, OSError):
+    except BackstayError, OSError:
         return 0
     if log.hard_state is None or log.last_index <= log.hard_state.commit:
         return 0

@@ -77,7 +77,7 @@ def names_in(path: Path) -> list[str] | None:
             names = archive.getnames()
             while archive.fileobj.read(1 << 20):  # gzip compares its checksum at the end
                 pass
-    except (OSError, EOFError, tarfile.TarError, zlib.error):
+    except OSError, EOFError, tarfile.TarError, zlib.error:
         return None
     return names
 

@@ -56,7 +56,7 @@ def remove_guard(work: Work[HostPlan]) -> None:
         return
     try:
         guarded = _files_of_unit(work, component.place)
-    except (OSError, ValueError):  # `install_guard` has failed with the same error, and has changed nothing
+    except OSError, ValueError:  # `install_guard` has failed with the same error, and has changed nothing
         return
     for name, path in guarded.items():
         _put_back(work, name, path)

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
-from typing import TypeVar
 
 from backstay import errors
 from backstay.backups.companions.host_keys import HostKeys
@@ -30,7 +29,6 @@ from backstay.sources.key_text import key_text
 from backstay.text.plural import counted
 from backstay.verdict.state import HERE
 
-Plan = TypeVar("Plan", bound=InstallingPlan)
 Check = Callable[[Decryption | None, Sequence[str]], Readability]
 """Reads the recovered data with a configuration, below these prefixes."""
 
@@ -133,7 +131,7 @@ def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> Key
     return replace(keys, path=path)
 
 
-def with_keys(plan: Plan, keys: KeyPlan) -> Plan:
+def with_keys[Plan: InstallingPlan](plan: Plan, keys: KeyPlan) -> Plan:
     """`plan` with the step that installs the staged `keys` while the API server is stopped. A new host has that step already."""
     plan = replace(plan, notices=(*keys.notices, *plan.notices), unreadable=keys.unreadable)
     if not keys.text or plan.is_for_new_host:

@@ -120,5 +120,5 @@ def _member_ids(data_dir: Path) -> set[int]:
     try:
         with open_file(data_dir / "member" / "snap" / "db") as store:
             return {member.id for member in members_of(store)}
-    except (BackstayError, OSError):
+    except BackstayError, OSError:
         return set()

@@ -32,7 +32,7 @@ def missing_certificate(files: HostFiles, node: str, now: datetime) -> tuple[Com
     """A certificate for the kubelet of `node`, and the link to it; nothing if `files` have a valid one, or no key to sign one."""
     try:
         link = certificate_path(files)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ()
     issuer = _read_issuer(files)
     if link is None or issuer is None or _is_valid(files, link, now):
@@ -79,7 +79,7 @@ def _read_issuer(files: HostFiles) -> generate.Issuer | None:
     try:
         authority = x509.load_pem_x509_certificate(files.read_bytes(f"{_AUTHORITY}.crt"))
         return generate.Issuer(authority, generate.read_key(files.read_bytes(f"{_AUTHORITY}.key")))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 
@@ -99,7 +99,7 @@ def _file_name(now: datetime) -> str:
 def _is_valid(files: HostFiles, path: str, now: datetime) -> bool:
     try:
         return x509.load_pem_x509_certificate(files.read_bytes(path)).not_valid_after_utc > now
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

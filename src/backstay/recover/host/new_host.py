@@ -282,5 +282,5 @@ def _has_expired(path: Path, now: datetime) -> bool:
         return False
     try:
         return x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc <= now
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False

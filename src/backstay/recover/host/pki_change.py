@@ -244,7 +244,7 @@ def _alternative_names(certificate: x509.Certificate) -> set[x509.GeneralName]:
 def _is_key_of(content: bytes, certificate: x509.Certificate) -> bool:
     try:
         return b"PRIVATE KEY" in content and generate.is_key_of(generate.read_key(content), certificate)
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         return False
 
 

@@ -151,7 +151,7 @@ def _why_unreadable(directory: Path, silent: Sequence[Mount], *, is_expected: bo
         return "the server of this file system does not answer"
     try:
         next(directory.iterdir(), None)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return "the directory does not exist" if is_expected else ""
     except OSError as problem:
         return problem.strerror or str(problem)

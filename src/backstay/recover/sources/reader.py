@@ -21,7 +21,6 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TypeVar
 
 from backstay import errors
 from backstay.cluster.start_timeouts import between_starts, lasts
@@ -47,8 +46,6 @@ from backstay.snapshot.roll_forward.proof import find_contradiction
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
 from backstay.verdict.source_options import SourceOptions
-
-T = TypeVar("T")
 
 LOCKED = (errors.KeyUnavailable, errors.DecryptionFailed)
 """The errors of a source that needs a key."""
@@ -456,7 +453,7 @@ class Reader(Closing):
         moment = next((found for found in moments if isinstance(found, Reading)), None)
         return moment.store.records(Revision(base.store.revision + 1)) if moment is not None else ()
 
-    def _retry(self, read: Callable[[], T]) -> T:
+    def _retry[T](self, read: Callable[[], T]) -> T:
         return between_starts(read, self._clock)
 
 
@@ -480,7 +477,7 @@ def reopened(
         yield result, rolled.why or why_incomplete(result, local.rolled_with)
 
 
-def caught(act: Callable[[], T]) -> T | BackstayError:
+def caught[T](act: Callable[[], T]) -> T | BackstayError:
     """The result of `act`, or its error if that is about the source which `act` reads."""
     try:
         return act()

@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import TypeVar
 
 from backstay import errors
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
@@ -51,7 +50,7 @@ from backstay.remote.recovery.request import Request
 from backstay.remote.recovery.tunnels import link_hosts
 from backstay.remote.tunnel import needs_tunnel
 from backstay.repository.record.entries import ROLLED_BACK, Entry
-from backstay.resolve.recovery.executor import Outcome, Report, carry_out, outcome_of, pki_reminders, snapshot_reminder
+from backstay.resolve.recovery.executor import Outcome, carry_out, outcome_of, pki_reminders, snapshot_reminder
 from backstay.runtime.clock import SystemClock
 from backstay.verdict.description import describe
 from backstay.verdict.guard import stop_order
@@ -60,7 +59,6 @@ from backstay.verdict.state import Status
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Conflict, Healthy, Members
 
-T = TypeVar("T")
 _HAD_ENDED = "this recovery had ended before; nothing was changed now"
 
 
@@ -222,7 +220,7 @@ class Driver:
         named = replace(entry, host=next((self._parts[name].member for name in names), ""))
         self._hosts.attempt(lambda host: host.call(steps.record, self._request.public, named), names)
 
-    def finish(self, report: Report) -> Report:
+    def finish[Report](self, report: Report) -> Report:
         """Make backups, close the journals, and ask the verdict."""
         if not isinstance(report, ClusterReport):
             return report
@@ -395,7 +393,7 @@ class Driver:
                 next_step=f"run `{doctor}`",
             )
 
-    def _run_step(self, step: Callable[[], T]) -> T:
+    def _run_step[T](self, step: Callable[[], T]) -> T:
         """Run a step that needs the answers of members, and that is safe to repeat."""
         return step()
 

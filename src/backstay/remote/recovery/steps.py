@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from typing import TypeVar
 
 from backstay import errors
 from backstay.backups.companions.host_keys import HostKeys
@@ -43,8 +42,6 @@ from backstay.repository.record.entries import Entry
 from backstay.resolve.recovery.backup import RecoveryBackup, back_up_recovered, record_recovery
 from backstay.text.typed_json import from_json
 from backstay.verdict.membership import name_of
-
-Report = TypeVar("Report", RecoverReport, JoinReport)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -224,7 +221,9 @@ def _api_server_host(session: Session) -> ApiServerHost:
     return ApiServerHost(session, journal.components, journal.plan.id)
 
 
-def _finish(session: Session, request: Request, own: RecoveryJournal, kind: type[Report]) -> Report:
+def _finish[Report: (RecoverReport, JoinReport)](
+    session: Session, request: Request, own: RecoveryJournal, kind: type[Report]
+) -> Report:
     if own.report is not None and own.state not in IN_ROLLBACK:
         return from_json(kind, own.report)
     report: Report = this_host(session, request).recovery.resume()

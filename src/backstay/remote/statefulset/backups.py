@@ -69,7 +69,7 @@ def _cronjobs(statefulset: StatefulSet) -> Iterator[BackupCronJob]:
             command = manifest["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["command"]
             cluster = command[command.index("--cluster") + 1]
             endpoints = tomllib.loads(text(settings, "data", "backstay.toml"))["clusters"][cluster]["endpoints"]
-        except (LookupError, ValueError):
+        except LookupError, ValueError:
             continue  # it makes no backups either
         yield BackupCronJob(manifest=manifest, cluster=cluster, endpoints=tuple(endpoints))
 

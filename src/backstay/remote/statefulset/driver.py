@@ -12,7 +12,7 @@ from backstay.cluster.membership import ANSWER_SECONDS, UNANSWERED
 from backstay.recover import JoinReport
 from backstay.recover.rollback import RollbackLoss
 from backstay.recover.states import State
-from backstay.remote.recovery.driver import Driver, T
+from backstay.remote.recovery.driver import Driver
 from backstay.remote.recovery.plan import Action, ClusterPlan
 from backstay.remote.recovery.request import Request
 from backstay.remote.ssh import RemoteHost
@@ -96,7 +96,7 @@ class StatefulSetDriver(Driver):
         self._start_recovered()
         return super()._join(name, first, url, member)
 
-    def _run_step(self, step: Callable[[], T]) -> T:
+    def _run_step[T](self, step: Callable[[], T]) -> T:
         """A start script may restart etcd after it has served: Bitnami's does on pod 0, once it has set the password."""
         with contextlib.suppress(*_DURING_RESTART):
             return step()  # it may take longer than the time for the further attempts

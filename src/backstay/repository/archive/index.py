@@ -168,7 +168,7 @@ class BatchIndex:
         try:
             data = b"".join(self._repository.store.get(blob.name, offset=offset))
             decode_trailer(data[-TRAILER_SIZE:], blob.size, blob.name)
-        except (errors.BlobNotFound, errors.ObjectDamaged):
+        except errors.BlobNotFound, errors.ObjectDamaged:
             return False
         return offset > 0 or sha256_text(data) == object_names.run_sha256(blob.name)
 

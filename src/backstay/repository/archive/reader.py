@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import cached_property, partial
 from itertools import islice
-from typing import TypeVar
 
 from backstay import errors
 from backstay.blobs.interface import Blob
@@ -29,7 +28,6 @@ from backstay.repository.trust.confirmations import ConfirmedBatches
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 _LONGEST_CHAIN = timedelta(days=2)
 """A follower makes a backup after a day, so its batches rarely follow the same backup for longer."""
-T = TypeVar("T")
 
 
 def has_taken_over(point: Manifest) -> bool:
@@ -224,7 +222,7 @@ class ArchiveReader:
             self._notes[point.id] = batch.notes if batch is not None and batch.notes.is_complete else None
         return self._notes[point.id]
 
-    def _attempt(self, what: str, read: Callable[[], T]) -> T | None:
+    def _attempt[T](self, what: str, read: Callable[[], T]) -> T | None:
         """The result of `read`; None after damage or for a missing key, which is then remembered."""
         try:
             return read()

@@ -332,7 +332,7 @@ def _check_runs(manifest: Manifest) -> None:
 def _base64(fields: Fields) -> bytes:
     try:
         return base64.b64decode(fields.text("private", longest=1 << 24), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise damaged(fields.where, "its private part is not base64") from None
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from datetime import datetime
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from backstay import errors
 from backstay.crypto.signatures import read_document
@@ -24,7 +24,6 @@ class Dated(Protocol):
         ...
 
 
-Note = TypeVar("Note", bound=Dated)
 Signer = Callable[[Repository, str], "str | None"]
 """A function that returns the label of a public key's owner, or None if notes signed with that key are to be ignored."""
 
@@ -35,7 +34,7 @@ def writer(repository: Repository, key: str) -> str | None:
     return found.label if found is not None and found.revoked is None else None
 
 
-def read_notes(
+def read_notes[Note: Dated](
     repository: Repository,
     prefix: str,
     name: re.Pattern[str],

@@ -25,7 +25,7 @@ def epoch_of_run(repository: Repository, run: RunReference) -> EpochId | None:
     """The epoch whose key encrypts a run; None if its header cannot be read."""
     try:
         return decode_header(b"".join(repository.store.get(run.name, length=HEADER_SIZE)), run.name).epoch
-    except (errors.BlobNotFound, errors.ObjectDamaged, errors.RepositoryNewer):
+    except errors.BlobNotFound, errors.ObjectDamaged, errors.RepositoryNewer:
         return None
 
 

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from itertools import chain, islice
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import translated
@@ -51,7 +51,6 @@ _PLACE_BYTES = 160
 """About the size of one key with its place."""
 _LEFT_OUT, _STATE, _OTHERS = range(3)
 _KINDS = bytes(_STATE if flags == NEWEST | PUT else _OTHERS if flags < DOOMED else _LEFT_OUT for flags in range(256))
-_Item = TypeVar("_Item")
 
 
 def spilled_bytes(point: PointReader) -> int:
@@ -206,14 +205,14 @@ def deleted_keys(frames: Iterator[tuple[bytes, int]], revisions: range) -> list[
         merger.give(*next(frames, (None, 0)))
 
 
-def _streamed(
+def _streamed[Item](
     point: PointReader,
     readers: Sequence[RunReader],
-    take: Callable[[native.extension.PointMerger], list[_Item]],
-    twin: Callable[[], Iterator[_Item]],
+    take: Callable[[native.extension.PointMerger], list[Item]],
+    twin: Callable[[], Iterator[Item]],
     *,
     is_state: bool,
-) -> Iterator[_Item]:
+) -> Iterator[Item]:
     """If the extension meets anything unusual, `twin` reads the point again. It gives the remaining items, or names the damage."""
     with open(os.devnull, "rb") as unused:  # a merger that keeps no record writes no file
         merger = _merger(

@@ -186,7 +186,7 @@ class NewRuns:
             for record in self._archived.records(start, self._source.revision):
                 archived.add(record)
             self._notes = self._archived.notes(self._lineage, root, start, self._source.revision, archived.count)
-        except (errors.ObjectMissing, errors.ObjectDamaged, errors.KeyUnavailable):
+        except errors.ObjectMissing, errors.ObjectDamaged, errors.KeyUnavailable:
             return None  # a damaged spool must not prevent the backup
         wanted = digest_of(record for records in source for record in records)
         return archived if is_same_history(archived, self._rule, wanted) else None

@@ -12,7 +12,6 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore
@@ -24,8 +23,6 @@ _EXPENDABLE = ("gc/", "pins/", "facts/")
 _KEPT = 10
 """How many of the newest objects below each of these prefixes always stay."""
 
-Result = TypeVar("Result")
-
 
 def keep_room(store: BlobStore) -> None:
     """Create the missing `gc/room-N` objects. Errors of the storage are ignored, because the room is only a precaution."""
@@ -36,7 +33,7 @@ def keep_room(store: BlobStore) -> None:
                 store.put(name, os.urandom(PIECE_BYTES))
 
 
-def with_room(store: BlobStore, write: Callable[[], Result]) -> Result:
+def with_room[Result](store: BlobStore, write: Callable[[], Result]) -> Result:
     """The result of `write`, which is called again after each deletion if the storage is full."""
     expendable = None
     while True:

@@ -93,7 +93,7 @@ def _frame(values: Any, where: str) -> FrameIndex:
     try:
         offset, length, unpacked, items, lowest, highest = values[:6]
         frame = FrameIndex(offset, length, unpacked, items, lowest, highest, bytes.fromhex(values[6]))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise damaged(where, "its index of frames names no first key") from None
     if frame.unpacked > LARGEST_CONTENT:
         raise damaged(where, f"a frame of {frame.unpacked} bytes is too large")

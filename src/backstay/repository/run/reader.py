@@ -12,7 +12,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from functools import wraps
 from itertools import groupby
-from typing import Concatenate, NamedTuple, ParamSpec, TypeVar
+from typing import Concatenate, NamedTuple
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore
@@ -55,18 +55,14 @@ class _Window(NamedTuple):
     sealed: memoryview
 
 
-_Arguments = ParamSpec("_Arguments")
-_Result = TypeVar("_Result")
-
-
-def _reports_damage(
-    method: Callable[Concatenate[RunReader, _Arguments], _Result],
-) -> Callable[Concatenate[RunReader, _Arguments], _Result]:
+def _reports_damage[**Arguments, Result](
+    method: Callable[Concatenate[RunReader, Arguments], Result],
+) -> Callable[Concatenate[RunReader, Arguments], Result]:
     @wraps(method)
-    def call(reader: RunReader, /, *arguments: _Arguments.args, **keywords: _Arguments.kwargs) -> _Result:
+    def call(reader: RunReader, /, *arguments: Arguments.args, **keywords: Arguments.kwargs) -> Result:
         try:
             return method(reader, *arguments, **keywords)
-        except (errors.ObjectDamaged, errors.ObjectMissing):
+        except errors.ObjectDamaged, errors.ObjectMissing:
             reader.on_damage(reader.name)
             raise
 

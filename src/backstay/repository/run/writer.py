@@ -14,7 +14,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from types import TracebackType
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from backstay.blobs.interface import StagedBlob
 from backstay.crypto.object_encryption import LENGTH_SIZE, EpochKey, ObjectClass, SealWriter
@@ -35,8 +35,6 @@ _MOST_WAITING = 3
 _PACKERS = 2
 """The number of threads that pack frames. Packing takes longer than everything else in writing a run."""
 _CHUNK_BYTES = 1 << 20
-
-Item = TypeVar("Item", StoredRecord, BucketElement)
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +168,7 @@ class _Frame(NamedTuple):
     first: bytes
 
 
-def _frames(
+def _frames[Item: (StoredRecord, BucketElement)](
     items: Iterable[Item],
     encode: Callable[[list[Item]], bytes],
     index: Callable[[list[Item]], tuple[int, int, bytes]],

@@ -42,7 +42,7 @@ def find_configured_backups(
     """
     try:
         found = host_configuration(config, environment, host)
-    except (errors.BackstayError, OSError):
+    except errors.BackstayError, OSError:
         found = None  # a mistake in backstay.toml must not stop `doctor`
     if found is None:
         return ConfiguredBackups()

@@ -9,7 +9,6 @@ from functools import partial
 from operator import methodcaller
 from pathlib import Path
 from time import monotonic
-from typing import TypeVar
 
 from backstay import errors
 from backstay.backups.create.host_state import furthest_point
@@ -46,7 +45,6 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
 
 _BREAKS_SECONDS = 6.0
-T = TypeVar("T")
 
 
 def host_to_examine(connection: ConnectionSettings, environment: Mapping[str, str]) -> LocalHost:
@@ -218,7 +216,7 @@ def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup
     return (last,)
 
 
-def _ask_copies(cluster: Cluster, access: Access, host: Host, ask: Callable[[object], Iterable[T]]) -> tuple[T, ...]:
+def _ask_copies[T](cluster: Cluster, access: Access, host: Host, ask: Callable[[object], Iterable[T]]) -> tuple[T, ...]:
     """What `ask` finds in the repositories that answer soon. `backstay status` reports the others."""
     from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 from backstay import errors
 from backstay.errors import ExitStatus
@@ -18,8 +18,6 @@ from backstay.resolve.recovery.host import RecoveryHost
 from backstay.runtime.clock import Clock
 from backstay.verdict.description import describe
 from backstay.verdict.verdicts import Healthy
-
-Report = TypeVar("Report")
 
 
 class Outcome(NamedTuple):
@@ -38,11 +36,11 @@ class Ending(Protocol):
     def record(self, entry: Entry) -> None:
         """Add `entry` to the record in the repositories. Raises nothing."""
 
-    def finish(self, report: Report) -> Report:
+    def finish[Report](self, report: Report) -> Report:
         """Back up any new data, and ask the verdict. Returns `report` with both, and with what is left to do."""
 
 
-def carry_out(work: Callable[[], Report], ending: Ending, clock: Clock) -> Report:
+def carry_out[Report](work: Callable[[], Report], ending: Ending, clock: Clock) -> Report:
     """Do the confirmed `work`, and return its report. A failure is recorded too, unless the work was refused."""
     began = clock.now()
     try:
@@ -100,7 +98,7 @@ class HostEnding:
         """Add `entry` to the record in the repositories of this host."""
         record_recovery(self._here.sources, self._host, entry, self._here.recovery.data_directory())
 
-    def finish(self, report: Report) -> Report:
+    def finish[Report](self, report: Report) -> Report:
         """Back up a cluster that was recovered or joined, and ask the verdict."""
         self._here.tools.progress.finish()
         finished: Any = report

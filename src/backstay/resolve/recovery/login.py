@@ -33,7 +33,7 @@ def with_configured_login(
         return connection
     try:
         clusters = clusters_at(load(find(config, environment, Path())), urls)
-    except (errors.BackstayError, OSError):
+    except errors.BackstayError, OSError:
         return connection  # a mistake in backstay.toml must not stop `doctor` or `recover`
     if len(clusters) != 1 or not clusters[0].user:
         return connection
@@ -60,7 +60,7 @@ def with_saved_password(
     file = f"{SYSTEM_CONFIGURATION.parent}/{deployment_name(cluster.name)}.env"
     try:
         variables = systemd_syntax.variables(HostFiles(host_root(environment)).read_bytes(file))
-    except (OSError, ValueError):  # only root can read it
+    except OSError, ValueError:  # only root can read it
         return connection
     _log.info("looking for the password of %s in %s", cluster.user, file)
     return replace(connection, password=variables.get("BACKSTAY_PASSWORD") or None)

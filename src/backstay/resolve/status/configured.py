@@ -12,7 +12,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from backstay import errors
 from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, read_receiver
@@ -53,7 +52,6 @@ from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.hash_history import read_differences
 from backstay.telemetry import Reporter
 
-Result = TypeVar("Result")
 ASKING_SECONDS = 60.0
 
 
@@ -70,7 +68,7 @@ def configured_statuses(
     return for_each_cluster(files, cluster, access, reporter, status)
 
 
-def for_each_cluster(
+def for_each_cluster[Result](
     files: Sequence[Path], cluster: str, access: Access, reporter: Reporter, work: Callable[[Cluster, Wiring], Result]
 ) -> list[Result]:
     """The result of `work` for `cluster`, or for every cluster. Raises `USAGE`, and the errors of reading the `files`."""

@@ -110,7 +110,7 @@ def is_clean(block: bytes, heard: Callable[[str], None] | None = None) -> bool:
                 heard((text or b"").decode(errors="replace"))
             if may_be_path and not _is_text(value, is_coded):
                 return False
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return False
     return True
 

@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from backstay.errors import FormatError
 from backstay.formats.protowire import BYTES, read_varint
-from backstay.formats.requests.codec import MAX_DEPTH, AnyMessage
+from backstay.formats.requests.codec import MAX_DEPTH
 from backstay.formats.requests.codec import Message as Request
 
 MOST_DEEP_FIELDS = 20_000
@@ -21,7 +21,7 @@ _readers: dict[type[Request], Callable[[Any], Any]] = {}
 """For each class of request, the function that converts its protobuf message."""
 
 
-def request_of(kind: type[AnyMessage], message: Message) -> AnyMessage:
+def request_of[AnyMessage: Request](kind: type[AnyMessage], message: Message) -> AnyMessage:
     """Convert a protobuf message, and all requests inside it, to a request of class `kind`."""
     reader = _readers.get(kind)
     if reader is None:
@@ -30,7 +30,7 @@ def request_of(kind: type[AnyMessage], message: Message) -> AnyMessage:
     return request
 
 
-def _reader(kind: type[AnyMessage], message_class: type[Message]) -> Callable[[Any], AnyMessage]:
+def _reader[AnyMessage: Request](kind: type[AnyMessage], message_class: type[Message]) -> Callable[[Any], AnyMessage]:
     fields = {field.number: field for field in kind.FIELDS}
     if len(fields) > 1 and not any(field.message or field.repeated or field.optional for field in kind.FIELDS):
         described = message_class.DESCRIPTOR.fields_by_number

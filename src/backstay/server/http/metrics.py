@@ -217,7 +217,7 @@ def _process() -> Iterator[str]:
         pages = Path("/proc/self/statm").read_text().split()
         stat = Path("/proc/self/stat").read_text().rpartition(")")[2].split()
         uptime = float(Path("/proc/uptime").read_text().split()[0])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return
     started = time.time() - uptime + int(stat[19]) / os.sysconf("SC_CLK_TCK")
     for name, kind, meaning, value in (

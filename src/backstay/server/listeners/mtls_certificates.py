@@ -15,7 +15,6 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import lru_cache
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
@@ -29,18 +28,16 @@ from backstay.server.listeners.listener import TlsFiles
 
 SIZE_LIMIT_BYTES = 4 << 20
 
-Made = TypeVar("Made")
-"""The TLS configuration of a transport, which is made from the files."""
 Stamp = tuple[tuple[int, int, int], ...]
 """Inode, modification time and size of every file, to notice changes."""
 
 _log = logging.getLogger(__name__)
 
 
-class ListenerCertificates(Generic[Made]):
+class ListenerCertificates[Made]:
     """The certificates of one listener, and the rules for its clients' certificates.
 
-    `make` creates the TLS configuration. It is called again after each change of the files. It may raise
+    `make` creates the TLS configuration of a transport, `Made`. It is called again after each change of the files. It may raise
     `SERVER_CERTIFICATE_UNUSABLE`.
     """
 

@@ -126,7 +126,7 @@ class _SendsAlert(ssl.SSLObject):
             raise self._failure
         try:
             super().do_handshake()
-        except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except ssl.SSLWantReadError, ssl.SSLWantWriteError:
             raise
         except ssl.SSLError as problem:
             self._failure = problem

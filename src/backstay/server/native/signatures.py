@@ -31,6 +31,6 @@ def is_valid(certificate: bytes, scheme: int, message: bytes, signature: bytes) 
             key.verify(signature, message, padding.PSS(padding.MGF1(algorithm), algorithm.digest_size), algorithm)
         else:
             return False
-    except (InvalidSignature, UnsupportedAlgorithm, ValueError):
+    except InvalidSignature, UnsupportedAlgorithm, ValueError:
         return False
     return True

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TypeVar
 
 from backstay import errors
 from backstay.errors import BackstayError
@@ -12,8 +11,6 @@ from backstay.server.settings.flag_table import FLAGS
 from backstay.server.settings.flag_types import FlagType, Given
 from backstay.text import go_syntax
 from backstay.text.go_syntax import Url
-
-Value = TypeVar("Value")
 
 
 class Texts:
@@ -74,7 +71,7 @@ class Texts:
             f"the setting `{name}` is invalid", where=self.origin(name), why=why, next_step=next_step
         )
 
-    def _read(self, name: str, read: Callable[[str], Value]) -> Value:
+    def _read[Value](self, name: str, read: Callable[[str], Value]) -> Value:
         try:
             return read(self.text(name))
         except ValueError as problem:

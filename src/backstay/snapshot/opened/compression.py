@@ -8,19 +8,14 @@ from __future__ import annotations
 import bz2
 import gzip
 import lzma
-import sys
 import tarfile
 import zipfile
 import zlib
 from collections.abc import Callable, Iterator, Mapping
+from compression import zstd
 from typing import Any, BinaryIO
 
 from backstay import errors
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 PIECE_BYTES = 1 << 20
 MOST_MEMORY_BYTES = 256 << 20

@@ -31,5 +31,5 @@ def typed(path: Path) -> str:
     found = _DOWNLOAD.fullmatch(str(path))
     try:
         return Path(found[1], ADDRESS_FILE).read_text(encoding="utf-8") if found else str(path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return str(path)

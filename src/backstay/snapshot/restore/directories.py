@@ -11,7 +11,6 @@ import os
 import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 from backstay import errors
 from backstay.durable import (
@@ -34,8 +33,6 @@ _BESIDE = (
     "`sudo backstay recover --from FILE` stops etcd first, and keeps the old data"
 )
 _OF_FILE_SYSTEMS = {"lost+found"}
-
-Filled = TypeVar("Filled")
 
 
 def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) -> None:
@@ -106,7 +103,7 @@ def _appearing_log(disk: Disk, directory: Path) -> Iterator[Path]:
         yield temporary
 
 
-def fill_both(
+def fill_both[Filled](
     disk: Disk,
     directory: Path,
     log_directory: Path,

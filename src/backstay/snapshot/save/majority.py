@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from backstay import errors
 from backstay.errors.findings import Finding, Severity, declare
@@ -20,7 +19,6 @@ from backstay.snapshot.save.hash_check import Comparison, Verdict
 from backstay.text.values import MemberId, hex_id
 
 _log = logging.getLogger(__name__)
-Result = TypeVar("Result")
 
 MEMBER_OUTVOTED = declare(
     "member-outvoted",
@@ -60,7 +58,9 @@ def difference_findings(comparisons: Sequence[Comparison]) -> list[Finding]:
     ]
 
 
-def from_majority(save: Callable[[Endpoint | None], Result], options: ConnectionOptions, *, is_named: bool) -> Result:
+def from_majority[Result](
+    save: Callable[[Endpoint | None], Result], options: ConnectionOptions, *, is_named: bool
+) -> Result:
     """Call `save` without a sender. If that one is outvoted, call it again with a member of the majority.
 
     If the endpoints of `options` are named by the user, no other member may send the snapshot.

@@ -202,5 +202,5 @@ def _password(access: AccessRules, name: str, plain: str, hashed: str) -> bytes:
         return b""
     try:
         return base64.b64decode(hashed, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise Refused(request_errors.NO_PASSWORD_USER) from None

@@ -48,7 +48,7 @@ def read_keys(text: str, where: str) -> list[bytes | None]:
             continue
         try:
             key = base64.b64decode(content, validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             _refuse("the line is not a key in base64", f"{where}:{number}")
         if len(key) != KEY_SIZE:
             _refuse(f"the key has {len(key)} bytes instead of {KEY_SIZE}", f"{where}:{number}")

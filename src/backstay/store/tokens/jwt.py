@@ -95,7 +95,7 @@ class SignedTokens:
             if not float(claims["exp"]) > self._clock.now().timestamp():
                 return None
             username, revision = claims["username"], int(claims["revision"])
-        except (PyJWTError, ValueError, TypeError, KeyError, OverflowError, RecursionError):
+        except PyJWTError, ValueError, TypeError, KeyError, OverflowError, RecursionError:
             return None
         return Login(username, revision) if isinstance(username, str) else None
 

@@ -18,7 +18,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain, islice
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from backstay.errors import FormatError
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
@@ -40,7 +40,6 @@ EMPTY_RANGE = "mvcc: watcher range is empty"
 DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream"
 
 _UNREADABLE = (Refused, FormatError)
-_Records = TypeVar("_Records")
 _new_event = tuple.__new__
 """Creates a named tuple in half the time that a call of its class takes."""
 
@@ -368,11 +367,11 @@ class WatchHub:
             revisions += len(rows) > before
         return rows
 
-    def _events_for(
+    def _events_for[Records](
         self,
         watchers: Sequence[Watcher],
-        make: Callable[[_Records, WatchSpec], tuple[WatchEvent, ...]],
-        records: _Records,
+        make: Callable[[Records, WatchSpec], tuple[WatchEvent, ...]],
+        records: Records,
     ) -> tuple[WatchEvent, ...]:
         """The events of `records` for watchers that want the same. If one is unreadable, cancel the watchers, and return none."""
         try:

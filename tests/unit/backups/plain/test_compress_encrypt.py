@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import random
-import sys
+from compression import zstd
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -21,11 +21,6 @@ from backstay.durable.nameless_file import NamelessFile
 from backstay.telemetry import SilentProgress
 from backstay.text.values import hex_id
 from tests.support.backups.snapshot_saves import content_of, save_content
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 
 @pytest.mark.parametrize("compress", [False, True])

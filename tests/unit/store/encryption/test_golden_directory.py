@@ -9,7 +9,6 @@ from pathlib import Path
 from backstay.store.durable import StoreOptions, open_store
 from backstay.store.durable.reencryption import seal_at_start
 from backstay.store.encryption.key_file import read_key_file
-from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).parents[3] / "data" / "sealing"
 FORMAT = Path(__file__).parents[4] / "docs" / "formats" / "sealing.md"
@@ -17,7 +16,7 @@ FORMAT = Path(__file__).parents[4] / "docs" / "formats" / "sealing.md"
 
 def test_a_stored_directory_opens_and_needs_no_change(tmp_path: Path) -> None:
     with tarfile.open(GOLDEN / "data.tar.gz") as packed:
-        extract_all(packed, tmp_path)
+        packed.extractall(tmp_path)
     keys = read_key_file((GOLDEN / "store.keys").read_text(), "store.keys")
     store = open_store(tmp_path, options=StoreOptions(segment_size=4096, sealing=keys))
     assert not seal_at_start(store, keys)

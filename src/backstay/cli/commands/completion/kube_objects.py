@@ -55,7 +55,7 @@ def kinds(line: Line) -> list[str]:
     try:
         with _opened(line) as objects:
             resources = tuple(objects.resources)
-    except (BackstayError, OSError):
+    except BackstayError, OSError:
         pass
     return ["all", *dict.fromkeys(resource.resource for resource in resources if not resource.is_special)]
 

@@ -15,7 +15,7 @@ import contextlib
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 import click
 from google.protobuf.message import Message
@@ -58,9 +58,6 @@ CHANGE_FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.FIELDS, EtcdForma
 _FORMAT_VARIABLES = ("BACKSTAY_OUTPUT", "ETCDCTL_WRITE_OUT")
 _HEX_VARIABLES = ("BACKSTAY_HEX", "ETCDCTL_HEX")
 _COMPACTED = "etcdserver: mvcc: required revision has been compacted"
-
-Request = TypeVar("Request", bound=Message)
-Response = TypeVar("Response")
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +135,7 @@ class Ctl:
         require_room_for_copy(member, host_root(invocation.current().environment))
         member.exchange(DEFRAGMENT, rpc.DefragmentRequest())
 
-    def change(
+    def change[Request: Message, Response](
         self,
         client: Client,
         method: Method[Request, Response],

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from backstay.cli.commands.ctl.decorator import (
     BAD_ARGUMENTS,
@@ -39,7 +39,6 @@ NO_SECOND_ARGUMENT = "too many arguments, only accept one argument when `--prefi
 ONE_OF_BOTH = "`--prefix` and `--from-key` cannot be set at the same time, choose one"
 DELETE_DELAY_SECONDS = 2.0
 
-Choice = TypeVar("Choice")
 
 _ORDERS = {"": SortOrder.NONE, "ASCEND": SortOrder.ASCEND, "DESCEND": SortOrder.DESCEND}
 _TARGETS = {
@@ -306,7 +305,7 @@ def _warn_of_range(key: str, range_end: str) -> None:
     time.sleep(DELETE_DELAY_SECONDS)
 
 
-def _chosen(choices: dict[str, Choice], word: str, refusal: str) -> Choice:
+def _chosen[Choice](choices: dict[str, Choice], word: str, refusal: str) -> Choice:
     if word.upper() not in choices:
         raise EtcdctlFailure(f"{refusal} {word}", BAD_FEATURE)
     return choices[word.upper()]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 import backstay
 from backstay import errors
@@ -33,7 +32,6 @@ _PARALLEL = 8
 _HEALTH_KEY = b"health"
 _ALARM_NAMES = {rpc.NOSPACE: "NOSPACE", rpc.CORRUPT: "CORRUPT"}
 
-Response = TypeVar("Response")
 
 CLUSTER_HELP = "Use the endpoints of all members instead of --endpoints."
 
@@ -136,7 +134,7 @@ def defrag(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> int:
     return 1 if failures else 0
 
 
-def _of_each(
+def _of_each[Response](
     ctl: Ctl, of_cluster: bool, what: str, ask: Callable[[Client], Response]
 ) -> tuple[list[tuple[str, Response]], errors.BackstayError | None]:
     """The answers of all endpoints, and the last error. Errors are printed at once."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -119,7 +119,7 @@ def _parts(rest: str) -> tuple[bytes | None, str, bytes | None]:
 def _flags(command: click.Command, words: list[str], line: str) -> tuple[tuple[str, ...], dict[str, Any]]:
     try:
         ctx = command.make_context(command.name, words)
-    except (click.UsageError, click.exceptions.Exit, EtcdctlFailure):
+    except click.UsageError, click.exceptions.Exit, EtcdctlFailure:
         raise _invalid(f"invalid txn request: {line}") from None
     flags = dict(ctx.params)
     return tuple(flags.pop("words")), flags
@@ -127,9 +127,6 @@ def _flags(command: click.Command, words: list[str], line: str) -> tuple[tuple[s
 
 def _invalid(sentence: str) -> EtcdctlFailure:
     return EtcdctlFailure(sentence, INVALID_INPUT)
-
-
-Part = TypeVar("Part")
 
 
 @ctl_command(
@@ -151,7 +148,7 @@ def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
     if words:
         bad_arguments("txn command does not accept argument")
 
-    def block(title: str, parse: Callable[[str], Part]) -> tuple[Part, ...]:
+    def block[Part](title: str, parse: Callable[[str], Part]) -> tuple[Part, ...]:
         if interactive:
             say(title)
         return tuple(parse(line) for line in _block())

@@ -9,7 +9,7 @@ from __future__ import annotations
 import itertools
 import threading
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from backstay.cli.output.reporter import PATIENCE_SECONDS, Reporting
 
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from backstay.kube.values import KubernetesObject
     from backstay.telemetry.progress import Progress
 
-_Item = TypeVar("_Item")
 
 _STEP = 1 << 20
 _BEGINS_AT = 8 << 20
@@ -46,7 +45,7 @@ def watched(every: Iterable[KubernetesObject], reporting: Reporting, phase: str)
             progress.finish()
 
 
-def awaited(found: Iterable[_Item], reporting: Reporting, phase: str) -> Iterator[_Item]:
+def awaited[Item](found: Iterable[Item], reporting: Reporting, phase: str) -> Iterator[Item]:
     """`found`, with progress for `phase` while the next item takes longer than a second."""
     waiting = _Waiting(reporting, phase)
     try:

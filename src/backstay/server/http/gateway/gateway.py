@@ -189,7 +189,7 @@ class Gateway:
             )  # let the store answer this message first, so that `room` includes the answer before the next message
             try:
                 message = await listen()
-            except (JsonError, MappingError):
+            except JsonError, MappingError:
                 break  # as in etcd, an unreadable message ends the client's stream
         self._inbox.event(Op.HALF_CLOSE, stream)
 

@@ -225,7 +225,7 @@ def from_base64(text: str) -> bytes | None:
         text += "=" * (-len(text) % 4)
     try:
         return base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
 
 
