@@ -14,6 +14,7 @@ from typing import Any
 
 import hypothesis
 import pytest
+from hypothesis.internal.entropy import deterministic_PRNG
 
 from backstay.crypto import key_slots
 from backstay.runtime import native
@@ -73,6 +74,9 @@ def pytest_runtest_call() -> Generator[None, object, object]:
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Modules and tests stay to the end, so no search for reference cycles needs to look at them."""
+    # Hypothesis asks the collector who holds its generator, and takes a frozen holder for none. So it makes the generator now.
+    with deterministic_PRNG():
+        pass
     gc.disable()
     try:
         return (yield)

@@ -17,4 +17,4 @@ def test_version_says_how_to_get_the_extension(
 
     assert run(("version",), {}) == 0
 
-    assert capsys.readouterr().err.count("Debian") == notes
+    assert capsys.readouterr().err.count("install Rust") == notes

@@ -1,8 +1,7 @@
 """Makes the classes of etcd's messages on first use, for the generated modules in `etcd/pb/`.
 
-The modules that protoc writes for Python load protobuf's slow implementation, even where the fast one is installed. That takes a
-third of the time of a short command. So the modules in `etcd/pb/` contain only the description of the messages, and this module
-passes it to the fast implementation.
+The modules that protoc writes for Python make all classes at once, and a short command needs few of them. So the modules in
+`etcd/pb/` contain only the description of the messages, and this module passes it to protobuf.
 """
 
 from __future__ import annotations
@@ -11,6 +10,9 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+# The fast implementation imports these two itself, but can crash the process if Ctrl-C interrupts such an import.
+import google.protobuf.descriptor_pb2
+import google.protobuf.internal.well_known_types  # noqa: F401
 from google.protobuf.internal import api_implementation
 from google.protobuf.message import Message
 
@@ -69,9 +71,6 @@ def _new_class(message: Descriptor) -> type[Message]:
         from google.protobuf.message_factory import GetMessageClass
 
         return GetMessageClass(message)
-    # The fast implementation imports this module itself, but crashes the process if Ctrl-C interrupts that import.
-    import google.protobuf.internal.well_known_types  # noqa: F401
-
     module = message.file.name.removesuffix(".proto").replace("/", ".") + "_pb2"
     made: type[Message] = _fast.MessageMeta(message.name, (Message,), {"DESCRIPTOR": message, "__module__": module})
     return made

@@ -156,11 +156,9 @@ def test_a_file_that_is_rewritten_keeps_its_mode_and_owner(tmp_path: Path, monke
     assert stat.S_IMODE(path.stat().st_mode) == 0o644
     mode = 0o4755 if os.geteuid() == 0 else 0o755  # a write by anybody else clears the setuid bit
     path.chmod(mode)
-    stat_of, fields = Path.stat, list(path.stat())
+    stat_of, fields = Path.lstat, list(path.stat())
     fields[4:6] = 11, 12
-    monkeypatch.setattr(
-        Path, "stat", lambda each, **how: os.stat_result(fields) if each == path else stat_of(each, **how)
-    )
+    monkeypatch.setattr(Path, "lstat", lambda each: os.stat_result(fields) if each == path else stat_of(each))
     monkeypatch.setattr(os, "fchown", lambda _, *owner: owners.append(owner))
     rewrite(LocalDisk(), path, b"2")
     assert owners == [(11, 12)]

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 CODE = """
-import sys
+from google.protobuf.internal import api_implementation
 from backstay.etcd.pb import election_pb2, kv_pb2, rpc_pb2 as rpc
 put = rpc.RequestOp(request_put=rpc.PutRequest(key=b"a", value=b"1"))
 message = rpc.TxnRequest(compare=[rpc.Compare(key=b"a", target=rpc.Compare.MOD, mod_revision=0)], success=[put])
@@ -18,12 +18,13 @@ assert rpc.TxnRequest.FromString(message.SerializeToString()) == message
 assert message.compare[0].WhichOneof("target_union") == "mod_revision"
 assert election_pb2.LeaderResponse(kv=kv_pb2.KeyValue(key=b"a")).kv.key == b"a"
 assert rpc.CORRUPT == 2 and not hasattr(rpc, "Missing")
-print("google.protobuf.internal.python_message" in sys.modules)
+assert "PutRequest" in vars(rpc) and "AlarmRequest" not in vars(rpc)
+print(api_implementation.Type())
 """
 
 
-@pytest.mark.parametrize(("implementation", "loads_slow_one"), [("upb", "False"), ("python", "True")])
-def test_messages_load_only_the_chosen_implementation_of_protobuf(implementation: str, loads_slow_one: str) -> None:
+@pytest.mark.parametrize("implementation", ["upb", "python"])
+def test_classes_are_made_on_first_use_with_each_implementation_of_protobuf(implementation: str) -> None:
     source = Path(__file__).resolve().parents[3] / "src"
     environment = {
         **os.environ, "PYTHONPATH": str(source), "PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION": implementation
@@ -31,4 +32,4 @@ def test_messages_load_only_the_chosen_implementation_of_protobuf(implementation
     done = subprocess.run(
         [sys.executable, "-c", CODE], capture_output=True, text=True, env=environment, timeout=60, check=True
     )
-    assert done.stdout.strip() == loads_slow_one
+    assert done.stdout.strip() == implementation

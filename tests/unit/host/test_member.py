@@ -163,7 +163,7 @@ def test_a_unit_whose_program_was_removed_is_not_restarted(node: Node) -> None:
 def test_a_pod_is_restarted_only_after_the_certificate_of_the_kubelet_is_renewed(node: Node) -> None:
     now = node.time.now()
     authority = trustme.CA()
-    issued = authority.issue_cert(common_name="system:node:cp1", not_after=now - timedelta(days=35))
+    issued = authority.issue_cert("cp1", common_name="system:node:cp1", not_after=now - timedelta(days=35))
     node.write("/etc/kubernetes/pki/ca.crt", authority.cert_pem.bytes().decode())
     node.write("/etc/kubernetes/pki/ca.key", authority.private_key_pem.bytes().decode())
     node.write(KUBECONFIG, "    client-certificate: /var/lib/kubelet/pki/current.pem\n")

@@ -13,8 +13,7 @@ from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
-from jwt import PyJWS, PyJWTError
+from jwt import InvalidKeyError, Key, PyJWS, PyJWTError
 from jwt.algorithms import HMACAlgorithm
 
 from backstay.runtime.clock import Clock
@@ -29,10 +28,7 @@ _DIGESTS = {"HS256": HMACAlgorithm.SHA256, "HS384": HMACAlgorithm.SHA384, "HS512
 
 
 class _AnySecret(HMACAlgorithm):
-    """The HS methods with a secret of any length and content, as in etcd. PyJWT itself refuses some secrets."""
-
-    def prepare_key(self, key: str | bytes) -> bytes:
-        return key.encode() if isinstance(key, str) else key
+    """The HS methods with a secret of any length, as in etcd. PyJWT itself warns of a short one."""
 
     def check_key_length(self, key: bytes) -> str | None:
         return None
@@ -60,25 +56,22 @@ class SignedTokens:
         self._method = method
         self._tokens = PyJWS(algorithms=[method])
         self._ttl = ttl_seconds
-        self._private: Any = None
-        self._public: Any = None
-        if method in _DIGESTS:
-            self._tokens.unregister_algorithm(method)
-            self._tokens.register_algorithm(method, _AnySecret(_DIGESTS[method]))
-            self._private = self._public = private_key or public_key
-        else:
-            if private_key is not None:
-                self._private = _private_key(private_key)
-                self._public = self._private.public_key()
-            if public_key is not None:
-                self._public = _public_key(public_key)
-            kinds = {"RS": rsa.RSAPublicKey, "PS": rsa.RSAPublicKey, "ES": ec.EllipticCurvePublicKey}
-            if self._public is not None and not isinstance(
-                self._public, kinds.get(method[:2], ed25519.Ed25519PublicKey)
-            ):
-                raise ValueError(f"the key cannot be used with signing method `{method}`")
-        if self._public is None:
+        self._private: Key | None = None
+        if private_key is None and public_key is None:
             raise ValueError("jwt needs a key: add `priv-key=FILE` or `pub-key=FILE` to --auth-token")
+        try:
+            if method in _DIGESTS:
+                self._tokens.unregister_algorithm(method)
+                self._tokens.register_algorithm(method, _AnySecret(_DIGESTS[method]))
+                self._public = Key.from_secret(private_key or public_key or b"", method, jws=self._tokens)
+                self._private = self._public
+            else:
+                private: Any = None if private_key is None else _private_key(private_key)
+                public = private.public_key() if public_key is None else _public_key(public_key)
+                self._public = Key.load(public, method)
+                self._private = None if private is None else Key.load(private, method)
+        except InvalidKeyError as problem:
+            raise ValueError(f"the key cannot be used with signing method `{method}`") from problem
 
     def issue(self, username: str, auth_revision: int, index: int) -> str:
         """A token of the user. Raises `Refused` when there is only a public key."""
