@@ -5,6 +5,7 @@
 * Below `cli` nothing prints.
 * Nothing imports a test file: what tests share is in `tests/support`.
 * No f-string puts a value into a command that people copy: `backstay.errors.suggest` quotes it.
+* The product asks `runtime/file_status.py` whether a file exists: `Path.exists` and its like answer "no" for an I/O error too.
 * A function, class or method of the product that nothing in the product names is refused: use it, or remove it.
 * No two modules of the product import each other, directly or through others, in Python or in Rust. An import inside a function or
   below `if TYPE_CHECKING` counts: it only hides the circle.
@@ -46,6 +47,9 @@ COMMAND_WITH_VALUE = re.compile(
     r"|backstay (?!does |repository )[a-z])[^`\n;:]*\0|[ (`]--[a-z][a-z-]+ \0"
 )
 """In an f-string whose values are written as NUL."""
+FILE_STATUS = "src/backstay/runtime/file_status.py"
+PATH_QUESTIONS = {"exists": 0, "is_file": 0, "is_dir": 0, "is_symlink": 0, "glob": 1, "rglob": 1}
+"""The methods of `Path` that hide errors, and how many arguments they take."""
 ADDRESS = re.compile(r"https?://|^\s*--(?:index-url|extra-index-url|find-links)")
 IGNORED_WITHOUT_GIT = ("dist", "build", "__pycache__")
 
@@ -144,6 +148,7 @@ def check_python(path: str, text: str) -> Iterator[Breach]:
         yield Breach(path, 1, "the module does not say what it is: give it a docstring")
     if path.startswith(PRODUCT):
         yield from check_commands(path, text, tree)
+        yield from check_file_status(path, tree)
     else:
         yield from check_test_imports(path, tree)
     if path.startswith("src/") and PurePosixPath(path).parts[2:3] != ("cli",):
@@ -170,6 +175,17 @@ def check_commands(path: str, text: str, tree: ast.AST) -> Iterator[Breach]:
             is_allowed = any(ALLOWED_COMMAND in line for line in lines[node.lineno - 1 : node.end_lineno])
             if COMMAND_WITH_VALUE.search(shown) and not is_allowed:
                 yield Breach(path, node.lineno, "a command with a value: `backstay.errors.suggest` quotes it")
+
+
+def check_file_status(path: str, tree: ast.AST) -> Iterator[Breach]:
+    """Calls of the methods of `Path` that take an error for a missing file."""
+    if path == FILE_STATUS:
+        return
+    for node in _nodes(tree):
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and not node.keywords:
+            name = node.func.attr
+            if PATH_QUESTIONS.get(name) == len(node.args):
+                yield Breach(path, node.lineno, f"`Path.{name}` hides errors: use `backstay.runtime.file_status`")
 
 
 def check_unnamed(root: Path, files: Sequence[str]) -> Iterator[Breach]:

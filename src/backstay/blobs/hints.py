@@ -23,6 +23,7 @@ from backstay import errors
 from backstay.blobs.endpoint import invalid
 from backstay.durable.mounts import not_mounted, unmounted
 from backstay.errors.suggest import ROUTINE, Command, fragment, suggest
+from backstay.runtime import file_status
 
 _SCHEMES = {"s3": "s3", "gs": "gs", "gcs": "gs", "azure": "az", "az": "az", "azureblob": "az"}
 _REMOTE = re.compile(r"(?:(?P<user>[^@/:\s]+)@)?(?P<host>[A-Za-z0-9][A-Za-z0-9.-]*):(?P<path>.*)", re.DOTALL)
@@ -198,7 +199,7 @@ def missing_directory(root: Path) -> errors.BackstayError:
     location = str(root)
     here = "" if root.is_absolute() else f" in {Path.cwd()}"
     what, why, step = f"the directory `{root}` does not exist{here}", "", ""
-    if root.is_file():
+    if file_status.is_file(root):
         what = f"`{root}` is a file, not a repository"
         step = "for a snapshot file use `backstay snapshot restore`, `snapshot verify` or `snapshot status`"
     elif "$" in location:
@@ -229,10 +230,10 @@ def _install(requirement: str) -> Command:
     from importlib.util import find_spec
 
     prefix = Path(sys.prefix)
-    if (prefix / "pipx_metadata.json").exists():
+    if file_status.exists(prefix / "pipx_metadata.json"):
         inject = suggest(ROUTINE, "env PIPX_HOME={} pipx inject {} {}", prefix.parent.parent, prefix.name, requirement)
         return fragment("sudo {}", inject) if prefix.stat().st_uid == 0 else inject
-    if (prefix / "uv-receipt.toml").exists():
+    if file_status.exists(prefix / "uv-receipt.toml"):
         return suggest(ROUTINE, "uv pip install --python {} {}", sys.executable, requirement)
     if find_spec("pip") is None:
         return suggest(ROUTINE, "pip install --no-deps --target {} {}", Path(__file__).parents[2], requirement)

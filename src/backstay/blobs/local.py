@@ -47,6 +47,7 @@ from backstay.durable.hints import step_for
 from backstay.durable.os_errors import RoomRefusedError
 from backstay.durable.pacing import freed_in_steps
 from backstay.durable.room import NOTE_BYTES, grant_room
+from backstay.runtime import file_status
 
 UNTIL = ".until-"
 _MODE = 0o600
@@ -89,7 +90,7 @@ class LocalStore:
             if create_only and os.path.lexists(final):
                 raise exists(self, name)
             self._make_parents(final.parent)
-            if not final.parent.is_dir():
+            if not file_status.is_dir(final.parent):
                 raise exists(self, name, "a folder in this name already exists as a file")
             self._sweep(final.parent)
             temporary, descriptor = hold_file(self._disk, final.parent, _MODE)
@@ -156,7 +157,7 @@ class LocalStore:
         with self._translated(name):
             self._require_root()
             until = self._lock_of(path)
-            if until is not None and datetime.now(UTC) < until and path.is_file():
+            if until is not None and datetime.now(UTC) < until and file_status.is_file(path):
                 raise locked(self, name, until)
             try:
                 blob = _blob(name, path.lstat())
@@ -164,7 +165,7 @@ class LocalStore:
                     path.unlink()
                 self._sidecar(path).unlink(missing_ok=True)
             except OSError as problem:
-                if problem.errno not in _NOTHING_THERE and not path.is_dir():
+                if problem.errno not in _NOTHING_THERE and not file_status.is_dir(path):
                     raise
                 return
             with contextlib.suppress(FileNotFoundError):  # another process has removed the folder
@@ -220,12 +221,12 @@ class LocalStore:
         return missing_directory(self._root)
 
     def _require_root(self) -> None:
-        if not self._root.is_dir():
+        if not file_status.is_dir(self._root):
             raise self._missing_root()
 
     def _make_parents(self, directory: Path) -> None:
         self._require_root()
-        if directory == self._root or directory.is_dir():
+        if directory == self._root or file_status.is_dir(directory):
             return
         self._make_parents(directory.parent)
         with contextlib.suppress(FileExistsError):  # usually another writer has just created the directory
@@ -296,7 +297,7 @@ class LocalStore:
         if problem.errno in (errno.EEXIST, errno.EISDIR):
             return exists(self, name)
         if problem.errno in (*_NOTHING_THERE, errno.ELOOP):
-            if not self._root.is_dir():
+            if not file_status.is_dir(self._root):
                 return self._missing_root()
             return not_found(self, name)
         return errors.STORAGE_FAILED.error(what, where=where, why=why, next_step=step)

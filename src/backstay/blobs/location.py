@@ -32,7 +32,7 @@ from backstay import errors
 from backstay.blobs.endpoint import authority_of, invalid, is_plain_http, switch
 from backstay.blobs.interface import BlobStore, check_name
 from backstay.https.credential_variables import tidied
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry.redaction import register_variables
@@ -292,7 +292,7 @@ def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool
         keys = (Path(chosen).expanduser(),)
     else:
         usual = (home / ".ssh" / name for name in ("id_ed25519", "id_ecdsa", "id_rsa"))
-        keys = tuple(path for path in usual if path.is_file())
+        keys = tuple(path for path in usual if file_status.is_file(path))
     return SftpStore(
         SftpOptions(
             host=where.host,

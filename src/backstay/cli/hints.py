@@ -17,6 +17,7 @@ from backstay.cli.grammar import TypedOption, Word, arguments_of, value_of
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import given_flags
 from backstay.errors.suggest import Command, fragment
+from backstay.runtime import file_status
 
 _COMMANDS = {
     "backstay list": "snapshots, archives, ls, rlist, repo-list, snapshot list, snapshot ls, stats, size, df, du",
@@ -355,7 +356,7 @@ def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator
 
     is_of_etcd = kind is errors.AUTHENTICATION_FAILED
     names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")
-    for file in sorted((host_root(environment) / "etc/backstay").glob("*.env")):
+    for file in sorted(file_status.glob(host_root(environment) / "etc/backstay", "*.env")):
         saved = with_saved_variables({}, [file])
         for name in filter(saved.get, names):
             if environment.get(name, saved[name]) == saved[name]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
+from backstay.runtime import file_status
 from backstay.runtime.child_processes import environment_for
 
 USUAL_PLACES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/etcd/etcd", "/opt/bin/etcd")
@@ -75,7 +76,11 @@ def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -
 
 def cached_etcds(cache: Path) -> tuple[Path, ...]:
     """The programs that `make peers` has installed in `cache` (`etcd-VERSION/etcd`), the newest release first."""
-    found = [(match[1], path) for path in cache.glob("etcd-*/etcd") if (match := _RELEASE.fullmatch(path.parent.name))]
+    found = [
+        (match[1], path)
+        for path in file_status.glob(cache, "etcd-*/etcd")
+        if (match := _RELEASE.fullmatch(path.parent.name))
+    ]
     return tuple(path for _, path in sorted(found, key=lambda candidate: version_numbers(candidate[0]), reverse=True))
 
 

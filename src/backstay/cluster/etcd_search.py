@@ -29,6 +29,7 @@ from backstay.host.image_layers import program_in
 from backstay.host.image_names import full_name, repository_of
 from backstay.host.image_stores import StoredImage, stored_images
 from backstay.host.images import configured_images
+from backstay.runtime import file_status
 
 PUBLISHERS = frozenset(
     (
@@ -93,7 +94,7 @@ def etcd_images(host: Host) -> dict[str, Path | None]:
     """All images called etcd, trusted or not, each with the file of its program if that is unpacked. Nothing is run."""
     found: dict[str, Path | None] = {}
     for image in stored_images(HostFiles(host.root), lambda name: repository_of(name).endswith("etcd")):
-        is_unpacked = all(layer.is_dir() for layer in image.layers)
+        is_unpacked = all(file_status.is_dir(layer) for layer in image.layers)
         program = next(filter(None, _programs([image])), None) if is_unpacked else None
         found[image.name] = found.get(image.name) or program
     return found

@@ -24,6 +24,7 @@ from backstay.durable import scratch_directory
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.runtime import file_status
 from backstay.runtime.child_cleanup import KILLED
 from backstay.runtime.child_processes import linked_command
 from backstay.runtime.clock import Clock
@@ -101,7 +102,7 @@ def _error_of_exit(status: int, log_path: Path, etcd: str, data_dir: Path) -> Ba
     if status in (KILLED, -signal.SIGKILL):  # we have asked the kernel to take this etcd first
         what = "the etcd that tests the restored data was killed, probably for lack of memory"
         return errors.MEMORY_EXHAUSTED.error(what, next_step=MORE_MEMORY)
-    log = log_path.read_text("utf-8", "replace") if log_path.exists() else ""
+    log = log_path.read_text("utf-8", "replace") if file_status.exists(log_path) else ""
     if found := _LACK_OF_MEMORY.search(log):
         what = "the etcd that tests the restored data ran out of memory"
         return errors.MEMORY_EXHAUSTED.error(what, why=found[0], next_step=MORE_MEMORY)

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 
 NAME = "backstay.toml"
 VARIABLE = "BACKSTAY_CONFIG"
@@ -41,7 +41,7 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
             if os.path.isdir(path):
                 step = (
                     "name one of its files: this command reads only one configuration"
-                    if any(path.glob("*.toml"))
+                    if any(file_status.glob(path, "*.toml"))
                     else ""
                 )
                 if os.path.isfile(path / NAME):

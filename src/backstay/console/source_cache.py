@@ -26,6 +26,7 @@ from backstay.kube.printers.columns import text
 from backstay.kube.redaction import redact
 from backstay.kube.resources import SPECIAL
 from backstay.kube.values import Identity, KubernetesObject
+from backstay.runtime import file_status
 from backstay.sources.live import LiveSource
 from backstay.sources.selection import Selection
 from backstay.sources.stored import StoredSource
@@ -254,7 +255,7 @@ def _file_of(dataset: Dataset) -> tuple[int, ...]:
         return ()
     path = Path(dataset.source)
     try:
-        found = (path / "member" / "snap" / "db" if path.is_dir() else path).stat()
+        found = (path / "member" / "snap" / "db" if file_status.is_dir(path) else path).stat()
     except OSError:
         return ()
     return found.st_ino, found.st_size, found.st_mtime_ns

@@ -26,6 +26,7 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, catalogue
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.etcd_answer import EtcdAnswer
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import ThreadedWorkers
 
@@ -75,7 +76,7 @@ class EtcdWatch:
     def _is_time(self, last: EtcdHealth | None, last_backup: datetime | None) -> bool:
         if last is None:
             return True
-        has_compared_members = StateDirectory(self.state).hashes.exists()
+        has_compared_members = file_status.exists(StateDirectory(self.state).hashes)
         backup_age = self.clock.now() - last_backup if last_backup is not None and has_compared_members else None
         interval = interval_of_looks(is_in_trouble=bool(last.problems), backup_age=backup_age)
         return not timedelta() <= self.clock.now() - last.checked < interval

@@ -27,6 +27,7 @@ from backstay.durable import (
     translated,
 )
 from backstay.formats.bbolt import Database, build, open_database
+from backstay.runtime import file_status
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.opened.mapped_files import MappedFile
 from backstay.store.durable.create import Buckets
@@ -48,7 +49,7 @@ class Rewritten:
 def database_of(directory: Path) -> Path:
     """The database of a data directory. Raises `SOURCE_NOT_FOUND` if there is none."""
     path = directory / DATABASE
-    if not path.is_file():
+    if not file_status.is_file(path):
         raise errors.SOURCE_NOT_FOUND.error(
             f"`{directory}` is not a data directory of etcd",
             where=str(path),

@@ -14,6 +14,7 @@ from backstay.doctor.subjects.disk import MODE_TOO_OPEN
 from backstay.doctor.subjects.tls import check_certificate
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
+from backstay.runtime import file_status
 
 KEY_MODE = 0o600
 
@@ -36,13 +37,17 @@ class ShownCertificate:
 
 def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertificate], list[Finding]]:
     """The certificates in `directory`, and what is wrong with them. Raises `SOURCE_NOT_FOUND` if it has none."""
-    if directory.is_file():
+    if file_status.is_file(directory):
         raise errors.SOURCE_NOT_FOUND.error(
             f"`{directory}` is a file, but the command shows all certificates of a directory",
             where=str(directory),
             next_step="specify the directory above `etcd` (kubeadm: /etc/kubernetes/pki)",
         )
-    present = [kind for kind in KINDS if kind.certificate_in(directory).exists() or kind.key_in(directory).exists()]
+    present = [
+        kind
+        for kind in KINDS
+        if file_status.exists(kind.certificate_in(directory)) or file_status.exists(kind.key_in(directory))
+    ]
     if not present:
         raise errors.SOURCE_NOT_FOUND.error(
             f"the directory `{directory}` has no certificates in a subdirectory `etcd`",
@@ -60,7 +65,7 @@ def _certificate_paths(kind: CertificateKind, directory: Path) -> CertificatePat
     key = kind.key_in(directory)
     authority = None if kind.is_authority else AUTHORITY.certificate_in(directory)
     return CertificatePaths(
-        f"{kind.name} certificate", kind.certificate_in(directory), key if key.exists() else None, authority
+        f"{kind.name} certificate", kind.certificate_in(directory), key if file_status.exists(key) else None, authority
     )
 
 
@@ -75,7 +80,7 @@ def _shown(kind: CertificateKind, found: CertificateFile, directory: Path, now: 
         found.not_before,
         found.not_after,
         (found.not_after - now).days if found.not_after is not None else None,
-        kind.key_in(directory).exists(),
+        file_status.exists(kind.key_in(directory)),
     )
 
 

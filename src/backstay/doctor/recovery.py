@@ -29,6 +29,7 @@ from backstay.recover.host.eligibility import why_k0s_needs_steps
 from backstay.recover.join.decision import compare_members
 from backstay.recover.peers import join_url_of, use_all_hosts
 from backstay.recover.sources.choice import IF_NEVER_USED
+from backstay.runtime import file_status
 from backstay.snapshot.opened.downloads import typed
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe
@@ -277,7 +278,7 @@ def restore_alone(facts: Facts) -> Advice:
         database = source.path / "member" / "snap" / "db"
         move = Move.aside(database, source.path / "db.before-repair")
         steps = (move, *restart_steps(facts, facts.installation, ()))
-        if database.exists():
+        if file_status.exists(database):
             return Repair("move the damaged database aside; the log has all its data", steps, moves_data=True)
     if distribution is Distribution.K0S and facts.discovery is not None and not why_k0s_needs_steps(facts.discovery):
         return suggest(OWN, "sudo backstay recover{}{}", _named_backup(facts, source), _which_etcd(facts))
@@ -308,7 +309,7 @@ def _may_have_source(facts: Facts) -> bool:
 def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bool) -> Advice:
     """`recover` cannot stop and start this etcd. So write a new directory, and let a person switch to it."""
     target = Path(f"{facts.data_dir or 'etcd'}.restored")
-    if target.exists():
+    if file_status.exists(target):
         task = f"compare the keys in {target} with what you expect; then stop etcd, and let it use that directory"
         return Decision(task, suggest(OWN, "sudo backstay keys {} --count", target))
     if is_in_use:

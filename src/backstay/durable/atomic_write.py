@@ -18,6 +18,7 @@ from backstay.durable.legacy_cleanup import remove_released_leftover
 from backstay.durable.os_errors import refuse_occupied, translated
 from backstay.durable.replacement import copy_access, replaced_file
 from backstay.durable.temporary import Held, hold_directory, hold_file, is_temporary, remove_leftovers
+from backstay.runtime import file_status
 
 
 class DurableFile:
@@ -118,12 +119,12 @@ def make_parents(disk: Disk, path: Path) -> None:
 
 def make_directories(disk: Disk, directory: Path, mode: int) -> None:
     """Create `directory` and its missing parents, each durably. Raises `OSError`."""
-    missing = [parent for parent in (directory, *directory.parents) if not parent.exists()]
+    missing = [parent for parent in (directory, *directory.parents) if not file_status.exists(parent)]
     for ancestor in reversed(missing):
         try:
             disk.make_directory(ancestor, mode)
         except FileExistsError:  # another thread or process may have been faster
-            if not ancestor.is_dir():
+            if not file_status.is_dir(ancestor):
                 raise
         disk.sync_directory(ancestor.parent)
 
@@ -131,7 +132,7 @@ def make_directories(disk: Disk, directory: Path, mode: int) -> None:
 def rewrite(disk: Disk, path: Path, data: bytes, *, mode: int = 0o644) -> None:
     """Replace a small file, keeping its links, owner and mode. A new file gets `mode`, and missing parents are created."""
     make_parents(disk, path)
-    is_there = path.exists()
+    is_there = file_status.exists(path)
     with durable_file(disk, path, mode=path.stat().st_mode & 0o777 if is_there else mode, replaces=is_there) as file:
         file.write([data])
 

@@ -15,6 +15,7 @@ from typing import Protocol
 from backstay.durable.pacing import STEP_BYTES, freed_in_steps, is_paced
 from backstay.durable.room import NOTE_BYTES, grant_room
 from backstay.durable.unsupported_operations import UNSUPPORTED, lacks
+from backstay.runtime import file_status
 
 Buffers = Sequence[bytes | bytearray | memoryview]
 
@@ -108,7 +109,7 @@ class LocalDisk:
             path.chmod(mode)
 
     def publish(self, temporary: Path, final: Path) -> None:
-        if temporary.is_dir():
+        if file_status.is_dir(temporary):
             os.rename(temporary, final)  # POSIX: replaces an empty directory, refuses a full one
             return
         try:

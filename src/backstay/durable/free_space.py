@@ -11,6 +11,7 @@ from backstay import errors
 from backstay.durable.os_errors import RoomRefusedError
 from backstay.durable.room import grant_room
 from backstay.durable.temporary import is_temporary, leftover_bytes
+from backstay.runtime import file_status
 from backstay.text.values import size_text
 
 
@@ -40,7 +41,9 @@ def require_room(
     It also raises if `grant_room` refuses, or if this process may not write a file of `largest_file_bytes`.
     Returns the free space; None if unknown. Leftovers of killed runs count as free space, because the next write removes them.
     """
-    existing = next(ancestor for ancestor in (directory.absolute(), *directory.absolute().parents) if ancestor.is_dir())
+    existing = next(
+        ancestor for ancestor in (directory.absolute(), *directory.absolute().parents) if file_status.is_dir(ancestor)
+    )
     try:
         free = (count_free or free_bytes)(existing)
     except OSError:

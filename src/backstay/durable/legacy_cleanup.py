@@ -14,6 +14,8 @@ import stat
 import time
 from pathlib import Path
 
+from backstay.runtime import file_status
+
 _SUFFIX = ".part"
 _PAGE_SIZES = (4096, 8192, 16384, 65536)
 _THIRD_PAGE = (2).to_bytes(8, "little")
@@ -41,7 +43,7 @@ def _is_half_a_directory(path: Path) -> bool:
     if not stat.S_ISDIR(os.lstat(path).st_mode):
         return False
     half = Path("member", "snap", "db.part")
-    found = {entry.relative_to(path) for entry in path.rglob("*")}
+    found = {entry.relative_to(path) for entry in file_status.glob(path, "**/*")}
     return found == {half, *half.parents} - {Path()} and _is_half_a_database(path / half)
 
 

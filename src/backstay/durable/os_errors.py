@@ -11,6 +11,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable.hints import step_for
 from backstay.errors.suggest import ROUTINE, suggest
+from backstay.runtime import file_status
 from backstay.text.values import size_text
 
 
@@ -22,7 +23,7 @@ def refuse_occupied(target: Path) -> None:
     """Raise `TARGET_EXISTS` unless `target` is absent or an empty directory."""
     if not os.path.lexists(target):
         return
-    if not target.is_dir() or target.is_symlink():
+    if not file_status.is_dir(target) or file_status.is_symlink(target):
         raise errors.TARGET_EXISTS.error(
             f"`{target}` is a file or a symbolic link, but must be a directory", where=str(target)
         )
@@ -64,7 +65,7 @@ def target_error(problem: OSError, target: Path, *, needed_bytes: int = 0) -> er
         return errors.TARGET_FULL.error(f"cannot write `{target}`: no space left", where=where, why=why)
     if problem.errno in (errno.EEXIST, errno.ENOTEMPTY):
         return errors.TARGET_EXISTS.error(f"`{target}` exists", where=where, why=why)
-    if problem.errno == errno.ENOENT and not target.absolute().parent.is_dir():
+    if problem.errno == errno.ENOENT and not file_status.is_dir(target.absolute().parent):
         return missing_directory(target)
     if problem.errno in (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOENT, errno.ENOTDIR):
         return errors.TARGET_UNWRITABLE.error(f"cannot write `{target}`", where=where, why=why, next_step=step)

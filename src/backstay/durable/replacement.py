@@ -13,6 +13,7 @@ import stat
 from pathlib import Path
 
 from backstay import errors
+from backstay.runtime import file_status
 
 _MOST_LINKS = 40
 _ATTRIBUTES = ("system.posix_acl_access", "security.selinux")
@@ -24,13 +25,13 @@ def replaced_file(path: Path) -> Path:
 
     Raises `OSError`, and `TARGET_UNWRITABLE` for a link that would let another user choose which file this process overwrites.
     """
-    if not path.is_symlink():
+    if not file_status.is_symlink(path):
         return path
     status, file = path.stat(), path
     if not stat.S_ISREG(status.st_mode):
         raise errors.TARGET_UNWRITABLE.error(f"the link `{path}` does not lead to a regular file", where=str(path))
     for _ in range(_MOST_LINKS):
-        if not file.is_symlink():
+        if not file_status.is_symlink(file):
             return file
         if file.lstat().st_uid not in (0, os.geteuid(), status.st_uid):
             raise errors.TARGET_UNWRITABLE.error(

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_STATE
 
 SIGNING_KEY = "signing.key"
@@ -40,7 +41,7 @@ class StateDirectory:
 
     def signing_keys(self) -> list[Path]:
         """The signing keys that exist."""
-        return list(self.path.glob(f"*/{SIGNING_KEY}"))
+        return list(file_status.glob(self.path, f"*/{SIGNING_KEY}"))
 
     def cluster(self, name: str) -> ClusterDirectory:
         """What `run` remembers about one cluster."""
@@ -153,7 +154,7 @@ class ClusterDirectory:
 
     def alerts(self) -> list[Path]:
         """The files of all topics."""
-        return [*self.path.glob(f"{_ALERT_PREFIX}*"), self.etcd_alert]
+        return [*file_status.glob(self.path, f"{_ALERT_PREFIX}*"), self.etcd_alert]
 
     def further_receiver(self, digest: str) -> ClusterDirectory:
         """The alerts to a receiver after the first."""

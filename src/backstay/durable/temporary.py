@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from backstay.durable.disk import Disk, LocalDisk
 from backstay.durable.os_errors import translated
 from backstay.durable.pacing import freed_in_steps
+from backstay.runtime import file_status
 from backstay.runtime.child_processes import environment_for, removal_command
 from backstay.runtime.clock import boot_id
 
@@ -67,11 +68,11 @@ def hold_directory(disk: Disk, parent: Path, mode: int, *, name: str = "") -> He
             disk.make_directory(path, mode)
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
         except FileNotFoundError:
-            if not parent.is_dir():
+            if not file_status.is_dir(parent):
                 raise
             continue  # another process removed it as a leftover before it was locked
         _lock(descriptor)
-        if path.exists():
+        if file_status.exists(path):
             return Held(path, descriptor)
         os.close(descriptor)
 

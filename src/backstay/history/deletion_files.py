@@ -13,6 +13,7 @@ from pathlib import Path
 from backstay.durable import Disk, rewrite
 from backstay.formats.deletion import MassDeletion
 from backstay.history.deletions import FollowedDeletion
+from backstay.runtime import file_status
 from backstay.text.typed_json import from_json, to_json
 
 _PREFIX = "deletion-"
@@ -48,7 +49,7 @@ class DeletionFiles:
     def keep_only(self, backups: Collection[str]) -> None:
         """Remove the files of all other backups."""
         with suppress(OSError):
-            for file in set(self._directory.glob(f"{_PREFIX}*")) - set(map(self._file, backups)):
+            for file in set(file_status.glob(self._directory, f"{_PREFIX}*")) - set(map(self._file, backups)):
                 file.unlink()
 
     def _file(self, backup: str) -> Path:

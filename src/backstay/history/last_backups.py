@@ -33,6 +33,7 @@ from backstay.history.key_loss import CountsSince, KeyCount, has_lost_keys, with
 from backstay.history.proof import StoredBackup
 from backstay.history.relation import compare, may_continue
 from backstay.https.loopback import is_loopback
+from backstay.runtime import file_status
 from backstay.text.values import MemberId
 
 _MOST_KEPT = 8
@@ -345,7 +346,9 @@ class LastBackups:
 def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
     """The backups of each cluster in each destination, oldest first. The list with the newest backup comes first."""
     with contextlib.suppress(OSError):
-        found = filter(None, map(_read_directory, sorted(StateDirectory(state_directory).fingerprints.glob("*/*"))))
+        found = filter(
+            None, map(_read_directory, sorted(file_status.glob(StateDirectory(state_directory).fingerprints, "*/*")))
+        )
         return sorted(found, key=lambda backups: backups[-1].time, reverse=True)
     return []
 
@@ -359,7 +362,7 @@ def _socket_of(url: str) -> tuple[str, int]:
 
 
 def _numbered(directory: Path) -> list[Path]:
-    return sorted(directory.glob("[0-9]" * 16))
+    return sorted(file_status.glob(directory, "[0-9]" * 16))
 
 
 def _read_directory(directory: Path) -> list[LastBackup]:

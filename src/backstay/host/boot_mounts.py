@@ -9,6 +9,7 @@ from pathlib import Path
 
 from backstay.durable.mounts import FSTAB, is_mounted, read_mount_table
 from backstay.host.interface import Host
+from backstay.runtime import file_status
 
 
 def absent_disk(host: Host, directory: Path) -> Path | None:
@@ -20,8 +21,8 @@ def absent_disk(host: Host, directory: Path) -> Path | None:
 
 
 def _of_units(units: Path) -> Iterator[str]:
-    enabled = {path.name for path in units.glob("*.*/*.mount")}
-    for unit in sorted(units.glob("*.mount")):
+    enabled = {path.name for path in file_status.glob(units, "*.*/*.mount")}
+    for unit in sorted(file_status.glob(units, "*.mount")):
         with suppress(OSError):
             text = unit.read_text("utf-8", "replace")
             if unit.name in enabled or "[Install]" not in text:

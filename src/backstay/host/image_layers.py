@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay.host.executables import in_memory
+from backstay.runtime import file_status
 
 _MOST_LINKS = 16
 _ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
@@ -40,7 +41,7 @@ def program_in(layers: Sequence[Path], path: str) -> Path | None:
         entry = _resolve(layers, path)
         if entry is None or entry.kind != stat.S_IFREG:
             return None
-        if not entry.layer.is_dir():
+        if not file_status.is_dir(entry.layer):
             return _unpack(entry)
         file = entry.layer / entry.target
         return file if os.access(file, os.X_OK) else _copy_to_memory(file)
@@ -70,7 +71,7 @@ def _resolve(layers: Sequence[Path], path: str) -> _Entry | None:
 
 
 def _entry(layer: Path, name: str) -> _Entry | None:
-    if not layer.is_dir():
+    if not file_status.is_dir(layer):
         return _index(layer).get(name)
     path = layer / name
     if path.parent.resolve() != layer.resolve() / posixpath.dirname(name) or not os.path.lexists(path):

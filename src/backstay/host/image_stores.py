@@ -32,6 +32,7 @@ from backstay.formats.protowire import whole_varint
 from backstay.host.discovery import HostFiles
 from backstay.host.image_names import full_name
 from backstay.host.images import runtime_settings
+from backstay.runtime import file_status
 
 _CONTAINERD_ROOTS = (
     "/var/lib/containerd",
@@ -107,7 +108,7 @@ def _of_containerd(root: Path, is_wanted: Wanted) -> Iterator[StoredImage]:
                             name, _unpacked(root / f"io.containerd.snapshotter.v1.{snapshotter}", snapshots)
                         )
                 packed = tuple(_by_digest(blobs, layer["digest"]) for layer in manifest["layers"])
-                if all(path.is_file() for path in packed):
+                if all(file_status.is_file(path) for path in packed):
                     yield StoredImage(name, packed)
 
 
@@ -125,11 +126,11 @@ def _unpacked(snapshotter: Path, snapshots: Sequence[str]) -> tuple[Path, ...]:
     database = open_database((snapshotter / "metadata.db").read_bytes())
     numbers = (whole_varint(_value(database, "v1", "snapshots", name, "id")) for name in snapshots)
     directories = (snapshotter / "snapshots" / str(number) for number in numbers)
-    return tuple(path / "fs" if (path / "fs").is_dir() else path for path in directories)
+    return tuple(path / "fs" if file_status.is_dir(path / "fs") else path for path in directories)
 
 
 def _of_docker(root: Path, is_wanted: Wanted) -> Iterator[StoredImage]:
-    for index in sorted(root.glob("image/*/repositories.json")):
+    for index in sorted(file_status.glob(root, "image/*/repositories.json")):
         driver = index.parent
         for names in _json(index)["Repositories"].values():
             for name, image_id in names.items():
@@ -142,7 +143,7 @@ def _of_docker(root: Path, is_wanted: Wanted) -> Iterator[StoredImage]:
 
 
 def _of_containers_storage(root: Path, is_wanted: Wanted) -> Iterator[StoredImage]:
-    for index in sorted(root.glob("*-images/images.json")):
+    for index in sorted(file_status.glob(root, "*-images/images.json")):
         driver = index.parent.name.removesuffix("-images")
         parents = {layer["id"]: layer.get("parent") for layer in _json(root / f"{driver}-layers" / "layers.json")}
         for image in _json(index):

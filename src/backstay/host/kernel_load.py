@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable
 
 from backstay.host.interface import Host
+from backstay.runtime import file_status
 
 _RESOURCES = {"cpu": "a processor", "memory": "memory", "io": "a disk"}
 _LAST_MINUTE = re.compile(r"some .*?avg60=(\d+)")
@@ -21,7 +22,7 @@ def processor_wait_seconds(host: Host, pids: Iterable[int]) -> float:
     with contextlib.suppress(OSError, ValueError, IndexError):
         ticks = int(host.path("/proc/stat").read_text(encoding="ascii").split()[_STEAL_COLUMN])
         seconds += ticks / os.sysconf("SC_CLK_TCK") / (os.cpu_count() or 1)
-        for file in (file for pid in pids for file in host.path(f"/proc/{pid}/task").glob("*/schedstat")):
+        for file in (file for pid in pids for file in file_status.glob(host.path(f"/proc/{pid}/task"), "*/schedstat")):
             seconds += int(file.read_text(encoding="ascii").split()[1]) / 1e9
     return seconds
 

@@ -17,6 +17,7 @@ from backstay.durable import LocalDisk, durable_file, make_directories
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import share_an_endpoint
+from backstay.runtime import file_status
 from backstay.runtime.small_files import read_small
 
 _log = logging.getLogger(__name__)
@@ -63,7 +64,7 @@ def forget_backed_up(last: LastBackedUp) -> None:
 
 def _records(state: Path, configuration: str) -> Iterator[LastBackedUp]:
     try:
-        paths = list(StateDirectory(state).manual_starts.glob(f"*{_SUFFIX}"))
+        paths = list(file_status.glob(StateDirectory(state).manual_starts, f"*{_SUFFIX}"))
     except OSError:
         return
     for path in paths:

@@ -30,6 +30,7 @@ from backstay.host.journald import read_journal
 from backstay.host.silent_mounts import Mount
 from backstay.host.silent_mounts import find as find_silent_mounts
 from backstay.host.systemd import running_systemd
+from backstay.runtime import file_status
 
 _UNSYNCHRONIZED = 0x40
 
@@ -69,7 +70,7 @@ class LocalHost:
         return self.root / text.lstrip("/")
 
     def processes(self) -> tuple[Process, ...]:
-        if not self._proc.is_dir():
+        if not file_status.is_dir(self._proc):
             return ()
         return tuple(procfs.processes(self._proc, "" if self._is_whole else f"{self.root}/"))
 
@@ -128,7 +129,7 @@ class LocalHost:
 
     def _journal(self, selector: str, lines: int) -> tuple[str, ...]:
         journalctl = shutil.which("journalctl")
-        has_one = self._is_whole or self.path("/var/log/journal").is_dir()
+        has_one = self._is_whole or file_status.is_dir(self.path("/var/log/journal"))
         return read_journal(Path(journalctl), self.root, selector, lines) if journalctl and has_one else ()
 
     def disk(self, path: Path) -> DiskSpace | None:
@@ -187,10 +188,10 @@ class LocalHost:
         return procfs.is_running(self._proc, pid)
 
     def _sockets(self) -> tuple[procfs.Socket, ...]:
-        return procfs.sockets(self._proc) if self._proc.is_dir() else ()
+        return procfs.sockets(self._proc) if file_status.is_dir(self._proc) else ()
 
     def _owners(self) -> dict[str, int]:
-        return procfs.socket_owners(self._proc) if self._proc.is_dir() else {}
+        return procfs.socket_owners(self._proc) if file_status.is_dir(self._proc) else {}
 
     def _mount_of(self, path: Path) -> tuple[str, str]:
         """The mount point and type of the file system of `path`: the longest mount point that contains `path`."""

@@ -25,6 +25,7 @@ from backstay.host.discovery.identity import with_own_addresses
 from backstay.host.discovery.manual_start import FilesOfManualHost, ManualStart
 from backstay.host.interface import Host, Process
 from backstay.host.local import LocalHost
+from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.runtime.small_files import read_small
 
@@ -130,7 +131,9 @@ def is_printable_setting(name: str, value: str) -> bool:
 
 def _saved_files(state: Path) -> list[Path]:
     try:
-        return sorted(StateDirectory(state).manual_starts.glob("*.json"), key=os.path.getmtime, reverse=True)
+        return sorted(
+            file_status.glob(StateDirectory(state).manual_starts, "*.json"), key=os.path.getmtime, reverse=True
+        )
     except OSError:
         return []
 
@@ -158,7 +161,7 @@ def _start_of(process: Process, host: Host) -> ManualStart:
         variables={name: value for name, value in process.variables.items() if is_printable_setting(name, value)},
         working_directory=directory,
         user="" if process.uid == os.geteuid() else _user_name(process.uid),
-        output=str(log.resolve()) if log.is_file() else "",
+        output=str(log.resolve()) if file_status.is_file(log) else "",
     )
 
 

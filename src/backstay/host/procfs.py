@@ -29,6 +29,7 @@ from typing import NamedTuple
 from backstay.host.discovery.command_lines import serve_arguments
 from backstay.host.discovery.default_route import addresses_in
 from backstay.host.interface import LockHolder, Process
+from backstay.runtime import file_status
 from backstay.runtime.child_processes import LAB_VARIABLE
 
 LISTEN = 0x0A
@@ -200,7 +201,9 @@ def _has_locked(proc: Path, holder: int, mark: str, file: os.stat_result) -> boo
 def _is_stopped(entry: Path, state: str) -> bool:
     """A debugger stops all threads. A tracer such as strace stops single ones for a moment, and the process works on."""
     with contextlib.suppress(OSError):
-        return state == "T" or (state == "t" and all(_stat_fields(task)[0] == "t" for task in entry.glob("task/*")))
+        return state == "T" or (
+            state == "t" and all(_stat_fields(task)[0] == "t" for task in file_status.glob(entry, "task/*"))
+        )
     return False
 
 

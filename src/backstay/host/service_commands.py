@@ -11,6 +11,7 @@ from enum import Enum
 from pathlib import Path
 
 from backstay.errors.suggest import READ_ONLY, ROUTINE, Command, suggest
+from backstay.runtime import file_status
 
 
 class ServiceManager(Enum):
@@ -26,10 +27,10 @@ _DIRECTORIES = ("sbin", "usr/sbin", "bin", "usr/bin")
 
 def manager_of(root: Path) -> ServiceManager:
     """The service manager of the host below `root`. A host may have `systemctl` and not run systemd."""
-    if (root / "run/systemd/system").is_dir():
+    if file_status.is_dir(root / "run/systemd/system"):
         return ServiceManager.SYSTEMD
     for manager in (ServiceManager.OPENRC, ServiceManager.INIT_SCRIPTS):
-        if any((root / directory / manager.value).exists() for directory in _DIRECTORIES):
+        if any(file_status.exists(root / directory / manager.value) for directory in _DIRECTORIES):
             return manager
     return ServiceManager.SYSTEMD
 

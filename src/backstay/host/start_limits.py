@@ -15,6 +15,7 @@ import yaml
 from backstay.durable import Disk, rewrite
 from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import HostFiles, systemd_unit
+from backstay.runtime import file_status
 
 PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
 MARK = "# Written by `backstay recover`: without probes, until this member has copied everything.\n"
@@ -58,7 +59,7 @@ def lift_timeout(files: HostFiles, unit: str, disk: Disk) -> None:
 def restore_timeout(files: HostFiles, unit: str) -> bool:
     """Undo `lift_timeout`; returns False if there was nothing to undo."""
     drop_in = _drop_in(files, unit)
-    if not drop_in.exists():
+    if not file_status.exists(drop_in):
         return False
     drop_in.unlink()
     return True

@@ -17,7 +17,7 @@ from backstay.errors.unknown import Maybe, Unknown
 from backstay.host.commands import TIMED_OUT, run_command
 from backstay.host.interface import UnitState
 from backstay.host.journald import last_run, read_run
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 
 COMMAND_SECONDS = 90.0
 """If `systemctl` takes longer, it is called again. The new call waits for the same job."""
@@ -36,7 +36,7 @@ _STATES = {
 def running_systemd() -> Systemd | None:
     """systemd, if it manages this host. Some hosts have `systemctl` but do not run systemd."""
     found = shutil.which("systemctl")
-    return Systemd(Path(found)) if found and (machine.root() / "run/systemd/system").is_dir() else None
+    return Systemd(Path(found)) if found and file_status.is_dir(machine.root() / "run/systemd/system") else None
 
 
 class Systemd:

@@ -29,6 +29,7 @@ from backstay.lab.cluster.settings import make_settings
 from backstay.lab.isolation import process_marks
 from backstay.lab.shell import write_kubeconfig
 from backstay.lab.state.directories import LabDirectory
+from backstay.runtime import file_status
 from backstay.runtime.machine import SANDBOX_VARIABLE
 
 NAMESPACES = 25
@@ -112,7 +113,7 @@ class SampleCluster:
         return f"shop/changes?{urlencode({'from': deletion.state, 'to': after})}"
 
     def _state(self) -> Path:
-        (log,) = self.directory.glob("**/clusters/shop/deletions")
+        (log,) = file_status.glob(self.directory, "**/clusters/shop/deletions")
         return log.parents[2]
 
     def run(self, line: str) -> str:

@@ -28,7 +28,7 @@ from backstay.lab.shell import write_shell
 from backstay.lab.state.attempt import Attempt, now, read_attempt, read_beat
 from backstay.lab.state.directories import LabDirectory, LabsDirectory, remove
 from backstay.lab.state.progress import Achievement, Progress, edit_progress, read_progress
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 from backstay.telemetry import Progress as ProgressReport
 
 STUCK_SECONDS, STUCK_CHECKS = 300.0, 3
@@ -276,7 +276,7 @@ class Practice:
                 stop_supervisor(lab_dir)
                 lab_dir.clear()
                 notes = lab_dir.host / "notes"
-                if not (notes.is_dir() and any(notes.iterdir())):
+                if not (file_status.is_dir(notes) and any(notes.iterdir())):
                     remove(lab_dir.directory)
                 removed.append(lab_dir.directory.name)
             if removed:
@@ -284,9 +284,9 @@ class Practice:
             return removed
 
     def _lab_directories(self) -> list[LabDirectory]:
-        if not self.place.directory.is_dir():
+        if not file_status.is_dir(self.place.directory):
             return []
-        return [self.place.of(path.name) for path in sorted(self.place.directory.iterdir()) if path.is_dir()]
+        return [self.place.of(path.name) for path in sorted(self.place.directory.iterdir()) if file_status.is_dir(path)]
 
     def _achieve(self, attempt: Attempt) -> None:
         assert attempt.solved_after is not None

@@ -26,6 +26,7 @@ from backstay.lab.judge import Judgement
 from backstay.lab.lifecycle import Practice, Start
 from backstay.lab.shell import shell_environment
 from backstay.lab.state.directories import LabsDirectory
+from backstay.runtime import file_status
 from backstay.telemetry import Progress
 
 COMMANDS_SECONDS = 180.0
@@ -75,7 +76,7 @@ class Bench:
                 start_new_session=True,
             )
             while process.poll() is None:
-                if waiting.exists():
+                if file_status.exists(waiting):
                     self._wait_settled()
                     waiting.unlink()
                 elif time.monotonic() > until:

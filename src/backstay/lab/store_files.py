@@ -7,6 +7,7 @@ from pathlib import Path
 
 from backstay.errors import BackstayError
 from backstay.errors.findings import Severity
+from backstay.runtime import file_status
 from backstay.snapshot.opened import open_store
 from backstay.snapshot.verify import Level, verify
 from backstay.sources import Selection, open_direct
@@ -44,4 +45,6 @@ def problem_of(path: Path) -> str:
 
 def is_untouched(directory: Path) -> bool:
     """Whether a data directory still has its database and its log."""
-    return (directory / "member/snap/db").is_file() and any((directory / "member/wal").glob("*.wal"))
+    return file_status.is_file(directory / "member/snap/db") and any(
+        file_status.glob(directory / "member/wal", "*.wal")
+    )

@@ -14,6 +14,7 @@ from backstay.durable import Disk, make_directories, translated, write_durable
 from backstay.durable.state_directory import RECOVERY_JOURNALS
 from backstay.errors import BackstayError
 from backstay.recover.states import TRANSITIONS, Event, State, state_of
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 
 _log = logging.getLogger(__name__)
@@ -83,7 +84,7 @@ class Journal:
 
 def paths(directory: Path, *, newest_first: bool = False) -> Iterator[Path]:
     """The journals in `directory`, in the order in which they began."""
-    yield from sorted(directory.glob(f"*/{NAME}"), reverse=newest_first)
+    yield from sorted(file_status.glob(directory, f"*/{NAME}"), reverse=newest_first)
 
 
 def read(path: Path) -> list[dict[str, Any]]:

@@ -13,6 +13,7 @@ from backstay.formats.wal import parse_segment_name
 from backstay.history.fingerprint import raft_index_of
 from backstay.recover.bootstrap.survivors import end_of_log, why_log_may_be_cut
 from backstay.recover.sources.candidate import MemberFiles
+from backstay.runtime import file_status
 from backstay.snapshot.opened import OpenedStore
 from backstay.verdict.state import EntryId
 
@@ -46,7 +47,7 @@ def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
     last = end_of_log(files.log).last.index
     if why := why_log_may_be_cut(files.log, last_index=last, may_be_restored=applied < revision):
         return why
-    names = (raft_snapshot.parse_name(path.name) for path in files.database.parent.glob("*.snap"))
+    names = (raft_snapshot.parse_name(path.name) for path in file_status.glob(files.database.parent, "*.snap"))
     reached = max([last, *(name.index for name in names if name is not None)])
     if applied < reached:
         return f"the member had reached entry {reached} of its log, but only the entries up to {applied} can be used"

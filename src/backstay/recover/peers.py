@@ -29,6 +29,7 @@ from backstay.formats.membership import Member
 from backstay.host.discovery import Installation
 from backstay.host.discovery.urls import host_of
 from backstay.https.loopback import is_loopback
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.text.values import MemberId, Revision
 from backstay.verdict.membership import name_of
@@ -198,7 +199,7 @@ def accepts(url: str) -> bool:
     """Whether something listens at `url`. This is faster than a client, which tries until its deadline."""
     endpoint = Endpoint.parse(url)
     if endpoint.is_unix:
-        return Path(endpoint.host).exists()
+        return file_status.exists(Path(endpoint.host))
     try:
         socket.create_connection((endpoint.host, endpoint.port), timeout=ASK_SECONDS).close()
     except OSError:

@@ -68,6 +68,7 @@ from backstay.recover.step_errors import record_failure, resume_advice
 from backstay.recover.tasks import PROCEDURES, leave_standby
 from backstay.recover.votes import NO_ANSWERS, Answers, line_with_answer, refuse_waiting, voter_of
 from backstay.recover.watch import describe_progress, running_recovery
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot.opened import Unpacking
@@ -334,7 +335,9 @@ class Recovery:
             return RollbackReport(
                 id=plan.id,
                 restored=tuple(str(exchange.live) for exchange in plan.exchanges if exchange.is_occupied),
-                kept=tuple(str(exchange.rejected) for exchange in plan.exchanges if exchange.rejected.exists()),
+                kept=tuple(
+                    str(exchange.rejected) for exchange in plan.exchanges if file_status.exists(exchange.rejected)
+                ),
                 started=started,
                 journal=str(journal.path),
                 notes=what_remains(plan),
@@ -620,7 +623,7 @@ def _refuse_without_old_data(journal: RecoveryJournal) -> None:
     exchanged = journal.result("exchange")
     if exchanged is None:
         return
-    missing = [path for path in exchanged["kept"] if not Path(path).exists()]
+    missing = [path for path in exchanged["kept"] if not file_status.exists(Path(path))]
     if missing:
         raise errors.SOURCE_NOT_FOUND.error(
             f"cannot undo the recovery {journal.plan.id}, because somebody has deleted the old data",

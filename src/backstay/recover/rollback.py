@@ -34,6 +34,7 @@ from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.reader import NEW_DATABASE_BYTES
 from backstay.recover.standby import StandByPlan
 from backstay.recover.states import IN_ROLLBACK, State
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import OpenedStore
 from backstay.text.plural import counted
@@ -156,7 +157,7 @@ def _old_data(plan: HostPlan) -> OldData:
     if plan.is_for_new_host:
         return OldData.EMPTY
     files = _old_files(plan)
-    has_database = files.database.is_file()
+    has_database = file_status.is_file(files.database)
     if has_database and files.database.stat().st_size > NEW_DATABASE_BYTES:
         return OldData.PRESENT
     try:

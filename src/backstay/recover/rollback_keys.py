@@ -22,6 +22,7 @@ from backstay.recover.host.encryption_keys import KeyPlan, plan_keys
 from backstay.recover.host.new_host import copy_file, replaced_file
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.rollback import open_old_data
+from backstay.runtime import file_status
 
 _log = logging.getLogger(__name__)
 _BEFORE_ROLLBACK = "before-rollback"
@@ -45,14 +46,14 @@ class RollbackKeyFile:
             return
         file = self._kept(keys.path) or self._files.readable_path(keys.path).resolve()
         former = HostFiles(self._journals[0] / _BEFORE_ROLLBACK).path(keys.path)
-        if file.exists() and not former.exists():
+        if file_status.exists(file) and not file_status.exists(former):
             copy_file(file, former, disk)
         rewrite(disk, file, keys.text.encode(), mode=0o600)
 
     def _kept(self, path: str) -> Path | None:
         behind_links = "/" + os.path.relpath(self._files.readable_path(path).resolve(), self._files.root.resolve())
         copies = (replaced_file(behind_links, directory) for directory in self._journals)
-        return next(filter(Path.is_file, copies), None)
+        return next(filter(file_status.is_file, copies), None)
 
 
 def plan_old_keys(

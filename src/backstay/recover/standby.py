@@ -34,6 +34,7 @@ from backstay.recover.host.reachability import (
 from backstay.recover.peers import accepts, with_short_deadline
 from backstay.recover.remove_member import LeavePlan
 from backstay.recover.votes import seconds_of
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.verdict.membership import name_of
 from backstay.verdict.state import FIRST_REVISION
@@ -117,7 +118,11 @@ def plan_stand_by(
 
 def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
     own = {Path(component.place).name for component in facts.components}
-    return tuple(sorted(path.name for path in aside.iterdir() if path.name not in own)) if aside.is_dir() else ()
+    return (
+        tuple(sorted(path.name for path in aside.iterdir() if path.name not in own))
+        if file_status.is_dir(aside)
+        else ()
+    )
 
 
 def stop_order_warning(facts: HostFacts, clock: Clock) -> str:

@@ -51,7 +51,7 @@ from backstay.resolve.repositories import Access, opened_repository, remember_tr
 from backstay.resolve.repository_move import adopt_copy
 from backstay.resolve.repository_names import connection_to, named_cluster
 from backstay.resolve.unit_variables import VariablesFile
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 from backstay.runtime.child_processes import program_of
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.telemetry import Reporter, SilentReporter
@@ -200,7 +200,7 @@ def _sign(request: SigningRequest, label: str, root: SigningKey, now: datetime) 
 def read_setup(session: Session) -> Setup | None:
     """The configuration and the credentials of this host; None if it has no backstay.toml."""
     file = host_root(session.environment) / SYSTEM_CONFIGURATION.relative_to("/")
-    if not file.exists():
+    if not file_status.exists(file):
         return None
     setup = Setup(configuration=decode_text(file.read_bytes()))
     return replace(setup, variables=_Installation(session, setup).variables)
@@ -298,7 +298,7 @@ class _Installation:
         self._setup = setup
         self.root = host_root(session.environment)
         self.file = self.root / SYSTEM_CONFIGURATION.relative_to("/")
-        self.old_text = decode_text(self.file.read_bytes()) if self.file.exists() else None
+        self.old_text = decode_text(self.file.read_bytes()) if file_status.exists(self.file) else None
         adapted = self._adapted_text()
         self.keeps_own_file = adapted is None
         self.text = adapted or self.old_text or ""

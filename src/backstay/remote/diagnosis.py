@@ -56,6 +56,7 @@ from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.session import Session
 from backstay.resolve.recovery.doctor_search import search_for
+from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.text.values import hex_id
 from backstay.verdict import verdicts
@@ -161,7 +162,7 @@ class Examination:
 
 def has_setup(session: Session) -> bool:
     """Runs on the host: whether it has backstay.toml."""
-    return session.host.path(SYSTEM_CONFIGURATION).exists()
+    return file_status.exists(session.host.path(SYSTEM_CONFIGURATION))
 
 
 def examine_host(session: Session, name: str, asked: Examination) -> HostDiagnosis:

@@ -23,6 +23,7 @@ from backstay.blobs.interface import BlobStore
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk, rewrite
 from backstay.repository.object_names import DAMAGE_REPORTS
+from backstay.runtime import file_status
 
 _log = logging.getLogger(__name__)
 
@@ -47,7 +48,7 @@ class DamageReports:
         self._store = store
         self._stores = [store]
         self._verdicts_file: Path | None = None
-        if state is not None and state.is_dir():
+        if state is not None and file_status.is_dir(state):
             self._stores.append(LocalStore(state))
             self._verdicts_file = state / "damage-verdicts"
 

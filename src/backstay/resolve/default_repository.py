@@ -16,6 +16,7 @@ from backstay.errors.suggest import advice
 from backstay.repository.object_names import DESCRIPTION, MANIFESTS, parse_manifest_name
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.repository_names import Named, configuration_file
+from backstay.runtime import file_status
 
 _ID = re.compile(r"(?P<lineage>[0-9a-f]{4,16}(?=-)|[0-9a-f]{8,16})(?:-(?P<sequence>[0-9]+))?(?:@[0-9]+)?")
 _LATEST = re.compile(r"latest(?:~[0-9]+)?")
@@ -63,7 +64,11 @@ def name_as_source(named: Named) -> str:
     """The name of a repository, for a SOURCE that was left out. Raises `USAGE` if a file or a directory would be opened instead."""
     name = named.entry.name
     path = Path(name)
-    if path.exists() and not (path / DESCRIPTION).exists() and path.resolve() != Path(named.entry.location).resolve():
+    if (
+        file_status.exists(path)
+        and not file_status.exists(path / DESCRIPTION)
+        and path.resolve() != Path(named.entry.location).resolve()
+    ):
         raise errors.USAGE.error(
             f"you must specify the source, because `{name}` is a repository, and also exists in the current directory",
             where=str(path.absolute()),

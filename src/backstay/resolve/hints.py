@@ -20,6 +20,7 @@ from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.folders import is_folder
 from backstay.resolve.identities import given_identities
 from backstay.resolve.key_files import STANDARD_INPUT
+from backstay.runtime import file_status
 
 _STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
 _MOST_ENTRIES = 200
@@ -140,7 +141,7 @@ def explain_signing_key(
         return
     with suppress(KeyError, OSError):
         state = Path(pwd.getpwnam(environment["SUDO_USER"]).pw_dir) / _STATE_BELOW_HOME
-        if StateDirectory(state).signing_key(repository).is_file():
+        if file_status.is_file(StateDirectory(state).signing_key(repository)):
             option = fragment("--state-dir {}", state)
             problem.next_step = f"add `{option}`: the user who called sudo has the key of this host"
 
@@ -168,7 +169,7 @@ def _nearby_repository(location: str) -> str:
 
 
 def _has_toml(directory: str) -> bool:
-    return any(Path(directory).glob("*.toml"))
+    return any(file_status.glob(Path(directory), "*.toml"))
 
 
 def _is_vacant(path: Path) -> bool:

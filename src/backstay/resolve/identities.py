@@ -12,6 +12,7 @@ from backstay import errors
 from backstay.errors import ErrorKind
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.resolve.key_files import HeldKey, is_lasting, read_key_file
+from backstay.runtime import file_status
 from backstay.runtime.small_files import read_small
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
@@ -59,9 +60,9 @@ def _log_directory(source: Path, named: Path | None, environment: Mapping[str, s
 
     None if the log is inside `source`, or if `source` is a file.
     """
-    if named is not None or not source.is_dir() or (source / "member" / "wal").exists():
+    if named is not None or not file_status.is_dir(source) or file_status.exists(source / "member" / "wal"):
         return named
-    if not (source / "member").is_dir():
+    if not file_status.is_dir(source / "member"):
         return None
     # Slow to import, and most sources are files.
     from backstay.host.discovery import discover
@@ -108,7 +109,7 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
     found: list[str] = []
     for text in map(str.strip, texts):
         path = Path(text).expanduser()
-        if is_for_age(text) or not path.is_file():
+        if is_for_age(text) or not file_status.is_file(path):
             found.append(text)
             continue
         try:

@@ -27,6 +27,7 @@ from backstay.resolve.identities import read_identity
 from backstay.resolve.kits import KIT_FILE, KitFile, Kits
 from backstay.resolve.repositories import remember_trust
 from backstay.resolve.repository_repair import is_only_copy
+from backstay.runtime import file_status
 from backstay.telemetry import Progress
 from backstay.text.plural import enumerated
 
@@ -108,7 +109,7 @@ def plan_replacement(
             keys.append(_new_kit(directory / KIT_FILE, repositories.values(), copies, kits, now))
         else:
             keys.append(_new_identity(label, directory, repositories.values(), passphrase))
-    has_unsaved = any(key.file is not None and not key.file.exists() for key in keys)
+    has_unsaved = any(key.file is not None and not file_status.exists(key.file) for key in keys)
     for key in keys:
         _refuse_used(key, repositories.values(), kits, has_unsaved=has_unsaved)
     saved = [KitFile(key.file, key.kit) for key in keys if key.kit is not None and key.file is not None]
@@ -272,7 +273,7 @@ def _save(key: NewKey) -> None:
     """Write the file, and read it again: the proof that the key opens the backups must hold for what the person has."""
     if key.file is None:
         return
-    if not key.file.exists():
+    if not file_status.exists(key.file):
         with translated(key.file.parent):
             key.file.parent.mkdir(mode=0o700, exist_ok=True)
         LocalDisk().sync_directory(key.file.parent.parent)

@@ -15,6 +15,7 @@ from typing import Any
 
 from backstay.durable.shared_memory import private_directory
 from backstay.durable.state_directory import KUBE_RESTORE
+from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 
 _KEPT_FOR = timedelta(days=7)
@@ -29,7 +30,7 @@ def with_legacy_key(unpacking: Unpacking, file: Path) -> Unpacking:
 def legacy_files(directory: Path) -> list[Path]:
     """The snapshots, newest first."""
     with suppress(OSError):
-        return sorted(directory.glob(_PATTERN), reverse=True)
+        return sorted(file_status.glob(directory, _PATTERN), reverse=True)
     return []
 
 

@@ -27,7 +27,7 @@ from backstay.https.loopback import is_loopback
 from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 
 _log = logging.getLogger(__name__)
 
@@ -360,7 +360,7 @@ def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
         if read_api_server(discovery, HostFiles(host.root)) is not None:
             return False
         databases = [directory / _DATABASE for directory in _installed(discovery, host) if directory is not None]
-        return not any(is_locked(one) or one.stat().st_mtime >= since for one in databases if one.exists())
+        return not any(is_locked(one) or one.stat().st_mtime >= since for one in databases if file_status.exists(one))
     except OSError, ValueError:
         return False
 

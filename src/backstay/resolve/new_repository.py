@@ -22,6 +22,7 @@ from backstay.durable.mounts import require_mounted
 from backstay.errors.findings import Severity
 from backstay.repository.repository import open_repository
 from backstay.resolve.repositories import Access, full_location, opened_destination, opened_store, state_of
+from backstay.runtime import file_status
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 
@@ -61,7 +62,7 @@ def make_repositories(
     for name, location in repositories.items():
 
         def keep(made: Founded, kit: str, path: Path = keys.recovery[name]) -> None:
-            if not keys.operator.exists():
+            if not file_status.exists(keys.operator):
                 write_durable(disk, keys.operator, identity_text(made, own))
             write_durable(disk, path, kit.encode())
 
@@ -144,6 +145,6 @@ def _make_directory(location: str, access: Access, reporter: Reporter) -> None:
     path = Path(parsed.path)
     if parsed.scheme == "file":
         require_mounted(path, "the repository would be created")
-    if parsed.scheme == "file" and not path.exists() and path.parent.is_dir():
+    if parsed.scheme == "file" and not file_status.exists(path) and file_status.is_dir(path.parent):
         path.mkdir(mode=0o700)
         reporter.note(f"created the directory {path}")

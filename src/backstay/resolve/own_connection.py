@@ -12,11 +12,16 @@ from pathlib import Path
 from backstay.config.model import Cluster
 from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import resolve
+from backstay.runtime import file_status
 
 
 def missing_files(cluster: Cluster) -> list[Path]:
     """The certificates and keys of `cluster` that this host does not have."""
-    return [file for file in (cluster.cacert, cluster.cert, cluster.key) if file is not None and not file.exists()]
+    return [
+        file
+        for file in (cluster.cacert, cluster.cert, cluster.key)
+        if file is not None and not file_status.exists(file)
+    ]
 
 
 def own_connection(cluster: Cluster, installed: Cluster | None, root: Path) -> dict[str, str | Sequence[str]]:

@@ -12,6 +12,7 @@ from pathlib import Path
 from backstay.kube.objects import Objects
 from backstay.kube.objects.etcd_pods import quota_in_pods
 from backstay.resolve.clusters import host_root
+from backstay.runtime import file_status
 from backstay.sources.live import LiveSource
 from backstay.store.quota import quota_in
 
@@ -24,7 +25,7 @@ def quota_of(objects: Objects, source: str, environment: Mapping[str, str]) -> i
     if isinstance(objects.source, LiveSource):
         return objects.source.quota()
     found = quota_in_pods(objects)
-    if found is not None or not Path(source).is_dir():
+    if found is not None or not file_status.is_dir(Path(source)):
         return found
     from backstay.host.discovery import discover
 

@@ -21,7 +21,7 @@ from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
 from backstay.resolve.repository_names import Named
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
@@ -180,7 +180,7 @@ class Access:
         return with_saved_variables(self.environment, (file for file in files if file.stem == deployment_name(cluster)))
 
     def _variable_files(self) -> list[Path]:
-        return sorted((self.root / "etc/backstay").glob("*.env"), key=lambda file: len(file.name))
+        return sorted(file_status.glob(self.root / "etc/backstay", "*.env"), key=lambda file: len(file.name))
 
     @property
     def is_given(self) -> bool:

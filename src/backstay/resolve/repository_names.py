@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.errors.suggest import advice, fragment
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.runtime import file_status
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.encoding import decode_text
 
@@ -49,7 +50,7 @@ def look_up(
     from backstay.config.model import Form
     from backstay.config.parser import load
 
-    is_there = (directory / text).exists()
+    is_there = file_status.exists(directory / text)
     if (file := configuration_file(config, environment, directory)) is None:
         return None
     try:

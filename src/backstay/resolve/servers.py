@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.durable import LocalDisk, scratch_directory, translated, write_durable
 from backstay.formats.data_directory import DATABASE, MEMBER, SNAP
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.server import startup
 from backstay.server.handler.host_interface import Snapshot
@@ -69,7 +70,7 @@ def open_backup(
 
     _refuse_joining(settings)
     store = open_store(source, refuse_in_use=False, unpacking=unpacking)
-    file = store.path / MEMBER / SNAP / DATABASE if store.path.is_dir() else store.place
+    file = store.path / MEMBER / SNAP / DATABASE if file_status.is_dir(store.path) else store.place
     return _serve_store(settings, store, file, at_revision, keys)
 
 
@@ -163,7 +164,7 @@ def _with_certificate(settings: ServerSettings, directory: Path, clock: Clock) -
     from backstay.cluster.certificates.layout import LOOPBACK_HOSTS, SERVER
 
     certificate, key_file = directory / "cert.pem", directory / "key.pem"
-    if not (certificate.exists() and key_file.exists()):
+    if not (file_status.exists(certificate) and file_status.exists(key_file)):
         with translated(directory):
             for ancestor in (directory.parent.parent, directory.parent, directory):
                 ancestor.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)

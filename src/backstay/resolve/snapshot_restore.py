@@ -8,6 +8,7 @@ from pathlib import Path
 
 from backstay.durable import LocalDisk
 from backstay.host.ownership import give_restored
+from backstay.runtime import file_status
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
@@ -61,7 +62,7 @@ def restore_directories(
             )
             store = rolled.store
         digest = None
-        if not dry_run and not skip_hash_check and store.trailer is not None and not store.path.is_dir():
+        if not dry_run and not skip_hash_check and store.trailer is not None and not file_status.is_dir(store.path):
             digest = stack.enter_context(snapshot_restore.SourceDigest(store))
         facts = snapshot_restore.examine(store, skip_hash_check=skip_hash_check, progress=progress, digest=digest)
         facts = rolled.described(facts) if rolled is not None else facts

@@ -37,7 +37,7 @@ from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
 from backstay.resolve.legacy_history import with_legacy_key
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log
 from backstay.snapshot.opened.file_type import last_resort, other_copy
@@ -229,7 +229,7 @@ def find_repository(source: str, access: Access) -> tuple[str, str, Access] | No
         named = repository_of(source, repositories, access)
         return named.entry.location, source, replace(access.of(named.configuration), named=named)
     before, separator, point = source.rpartition("@")
-    if not separator or not point or Path(source).exists():
+    if not separator or not point or file_status.exists(Path(source)):
         return None
     parted = _location(before, access)
     return (parted[0], point, parted[1]) if parted is not None else None
@@ -244,7 +244,7 @@ def _location(text: str, access: Access) -> tuple[str, Access] | None:
         path = rest.partition("/")[2]
         return (text, access) if is_repository_text(text) and "@" not in path else None
     is_repository = is_repository_text(text)
-    if Path(text).exists() and not is_repository:
+    if file_status.exists(Path(text)) and not is_repository:
         return None
     if (named := _named(text, access)) is not None:
         return named.entry.location, replace(access.of(named.configuration), named=named)

@@ -20,6 +20,7 @@ from backstay.host.discovery import systemd_syntax
 from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 from backstay.resolve.saved_credentials import CREDENTIALS, merge_variables, without_saved_own
+from backstay.runtime import file_status
 from backstay.telemetry import Reporter
 from backstay.text.encoding import decode_text, marked_encoding
 
@@ -41,7 +42,7 @@ class VariablesFile:
 
     def read(self) -> dict[str, str]:
         """The saved variables. Raises `USAGE`."""
-        if not self.path.exists():
+        if not file_status.exists(self.path):
             return {}
         _check_variables(self.path)
         return systemd_syntax.variables(self.path.read_bytes())
@@ -49,7 +50,7 @@ class VariablesFile:
     def after_extending(self, given: Mapping[str, str]) -> dict[str, str]:
         """The variables that `extend` would leave."""
         saved = self.read()
-        return saved | additions(saved, given) if self.path.exists() else dict(given)
+        return saved | additions(saved, given) if file_status.exists(self.path) else dict(given)
 
     def after_deploying(self, given: Mapping[str, str]) -> dict[str, str]:
         """The variables that `deploy` would leave."""
@@ -57,9 +58,9 @@ class VariablesFile:
 
     def extend(self, given: Mapping[str, str], reporter: Reporter) -> None:
         """Save what `config init` or `config add` has used."""
-        is_initial = not self.path.exists() or self._is_initial()
+        is_initial = not file_status.exists(self.path) or self._is_initial()
         self._write(self.after_extending(given), reporter)
-        if is_initial and self.path.exists():
+        if is_initial and file_status.exists(self.path):
             rewrite(LocalDisk(), self._initial_digest, self._digest(), mode=_MODE)
 
     def deploy(self, given: Mapping[str, str], reporter: Reporter) -> None:
@@ -85,7 +86,7 @@ class VariablesFile:
         new = {name: text for name, text in variables.items() if saved.get(name) != text}
         if not new:
             return
-        if self.path.exists() and not self._is_initial():
+        if file_status.exists(self.path) and not self._is_initial():
             self.path.chmod(_MODE)
             content = self.path.read_bytes().removesuffix(b"\n") + b"\n" + environment_file(new).encode()
         else:

@@ -33,8 +33,10 @@ def _load() -> str | None:
     except ModuleNotFoundError:
         from importlib import resources
 
-        note = resources.files("backstay") / _NOTE
-        return note.read_text("utf-8").strip() if note.is_file() else "this backstay was installed without it"
+        try:
+            return (resources.files("backstay") / _NOTE).read_text("utf-8").strip()
+        except FileNotFoundError:
+            return "this backstay was installed without it"
     except (ImportError, SystemError) as problem:  # built for another machine, C library or kind of Python
         return f"the extension does not load: {problem}"
     return None

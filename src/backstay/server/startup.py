@@ -16,6 +16,7 @@ from random import Random, SystemRandom
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.formats.data_directory import MEMBER
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.server.handler.host_interface import Snapshot
 from backstay.server.http.service import HttpOptions
@@ -143,7 +144,7 @@ def open_server(
     Raises `LISTENING_FAILED`, `SERVER_CERTIFICATE_UNUSABLE`, `SEVERAL_MEMBERS_WANTED`, and the errors of `open_runner`.
     """
     directory = settings.data_directory
-    if settings.joins_existing and not (directory / MEMBER).exists():
+    if settings.joins_existing and not file_status.exists(directory / MEMBER):
         raise errors.SEVERAL_MEMBERS_WANTED.error(
             f"`{directory}` contains no data, but --initial-cluster-state is `existing`",
             where="--initial-cluster-state",

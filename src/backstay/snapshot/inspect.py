@@ -15,7 +15,7 @@ from pathlib import Path
 
 from backstay.formats.bbolt import Database
 from backstay.formats.hashkv import HashRule
-from backstay.runtime import native
+from backstay.runtime import file_status, native
 from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.snapshot.opened import OpenedStore
@@ -43,13 +43,13 @@ def inspect(
     """
     with contextlib.ExitStack() as stack:
         digest = None
-        if with_trailer and store.trailer is not None and not store.path.is_dir():
+        if with_trailer and store.trailer is not None and not file_status.is_dir(store.path):
             digest = stack.enter_context(BackgroundDigest(store.database.buffer, store.content_size))
         inspection = _read(
             store, with_hash_kv, progress or SilentProgress(), with_hash=with_hash, classifies=classifies
         )
         trailer = Trailer.MISSING if store.trailer is None else Trailer.NOT_COMPARED
-        if store.path.is_dir():
+        if file_status.is_dir(store.path):
             trailer = Trailer.NOT_DUE
         if digest is not None:
             trailer = Trailer.RIGHT if digest.result() == store.trailer else Trailer.WRONG

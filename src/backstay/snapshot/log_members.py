@@ -11,6 +11,7 @@ from backstay.errors import BackstayError, FormatError
 from backstay.formats import raft_snapshot, requests
 from backstay.formats.membership import Member
 from backstay.formats.raft import ConfChange, ConfChangeType, EntryType, decode_conf_change
+from backstay.runtime import file_status
 from backstay.store.apply import cluster
 from backstay.store.durable.wal_replay import copied, read_segments
 from backstay.store.request_errors import Refused
@@ -26,7 +27,7 @@ def members_in_log(member_directory: Path, log_directory: Path) -> tuple[Member,
     """The voters of a directory whose database is damaged, by its newest raft snapshot and its log; empty if neither has them."""
     members: dict[MemberId, Member] = {}
     index = 0
-    for path in sorted((member_directory / "snap").glob("*.snap"), reverse=True):
+    for path in sorted(file_status.glob(member_directory / "snap", "*.snap"), reverse=True):
         with suppress(FormatError, OSError):
             snapshot = raft_snapshot.decode_file(path.read_bytes())
             members = {member.id: member for member in raft_snapshot.decode_v2_store(snapshot.data).members}

@@ -14,6 +14,7 @@ from backstay import errors
 from backstay.blobs.location import SCHEMES
 from backstay.errors.suggest import fragment
 from backstay.repository.object_names import DESCRIPTION
+from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking, open_store
 from backstay.sources.source import Source
 from backstay.sources.stored import StoredSource
@@ -61,4 +62,4 @@ def open_direct(
 def is_repository_text(text: str) -> bool:
     """Whether `text` is the address of a repository, or a directory that contains a repository."""
     scheme, separator, _ = text.partition("://")
-    return scheme in SCHEMES if separator else text != LIVE and (Path(text) / DESCRIPTION).is_file()
+    return scheme in SCHEMES if separator else text != LIVE and file_status.is_file(Path(text) / DESCRIPTION)

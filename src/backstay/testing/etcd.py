@@ -22,6 +22,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING
 
+from backstay.runtime import file_status
 from backstay.testing.certificates import Certificates
 from backstay.testing.servers import ChildServing, Serving, ThreadServing
 
@@ -97,7 +98,7 @@ class Etcd:
     def log(self) -> str:
         """The log of the child, in etcd's JSON lines. It is empty for a store on a thread, which uses `logging`."""
         path = self._temporary() / "etcd.log"
-        return path.read_text(errors="replace") if path.exists() else ""
+        return path.read_text(errors="replace") if file_status.exists(path) else ""
 
     @property
     def pid(self) -> int | None:

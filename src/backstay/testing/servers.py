@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from backstay import errors
+from backstay.runtime import file_status
 from backstay.runtime.child_processes import python_command, python_environment
 
 if TYPE_CHECKING:
@@ -154,7 +155,7 @@ class ChildServing:
 def _data_bytes(data_dir: Path) -> int:
     """The size of the data that a server reads before it is ready."""
     database = data_dir / "member" / "snap" / "db"
-    return database.stat().st_size if database.exists() else 0
+    return database.stat().st_size if file_status.exists(database) else 0
 
 
 class ThreadServing:

@@ -42,6 +42,15 @@ def test_an_import_of_a_test_file_is_found(tmp_path: Path, line: str) -> None:
     assert not breaches(tmp_path, "tests/test_a.py", '"""A."""\nfrom tests.support.samples import golden\n')
 
 
+@pytest.mark.parametrize("call", ["exists()", "is_file()", "is_dir()", "is_symlink()", "glob('*')", "rglob('*')"])
+def test_a_question_that_takes_an_error_for_a_missing_file_is_found(tmp_path: Path, call: str) -> None:
+    assert "hides errors" in breaches(tmp_path, "src/backstay/a.py", f'"""A."""\npath.{call}\n')[0]
+    assert not breaches(tmp_path, "tests/test_a.py", f'"""A."""\npath.{call}\n')
+    assert not breaches(
+        tmp_path, "src/backstay/a.py", '"""A."""\nfile_status.exists(path), file_status.glob(path, "*")\n'
+    )
+
+
 def test_a_generated_file_may_be_long(tmp_path: Path) -> None:
     lines = "x = 1\n" * 1000
     assert breaches(tmp_path, "src/backstay/a.py", f'"""Made by tools/a.py: do not edit."""\n{lines}') == []

@@ -25,6 +25,7 @@ from backstay.durable import Disk, rewrite, translated, write_durable
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import advice
 from backstay.policy.schedule import RECENT_RUNS, Run
+from backstay.runtime import file_status
 from backstay.runtime.quick_dataclass import dataclass
 
 _FORMAT = 1
@@ -232,7 +233,7 @@ class RunJournal:
     @property
     def is_requested(self) -> bool:
         """Whether `request` was called since the last `clear_request`."""
-        return self._paths.request.exists()
+        return file_status.exists(self._paths.request)
 
     def clear_request(self) -> None:
         """Forget the request, because a run has made the backups or reported why it could not."""
@@ -296,7 +297,11 @@ class RunJournal:
                 old.unlink(missing_ok=True)
 
     def _files(self) -> list[Path]:
-        names = (path for path in self._directory.glob(f"{_PREFIX}*") if path.name.removeprefix(_PREFIX).isdecimal())
+        names = (
+            path
+            for path in file_status.glob(self._directory, f"{_PREFIX}*")
+            if path.name.removeprefix(_PREFIX).isdecimal()
+        )
         return sorted(names)
 
 

@@ -16,6 +16,7 @@ from urllib.parse import quote, unquote, urlsplit
 from backstay import errors
 from backstay.durable import Disk, hold_file
 from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
+from backstay.runtime import file_status
 
 PUSH_SECONDS = 10.0
 _MODE = 0o644
@@ -25,7 +26,7 @@ _MODE = 0o644
 def series_beside(path: Path) -> frozenset[str]:
     """The series in the other files of the directory. node_exporter drops a series that two files have."""
     found: set[str] = set()
-    for other in path.parent.glob("*.prom"):
+    for other in file_status.glob(path.parent, "*.prom"):
         if other.name == path.name:
             continue
         try:

@@ -15,12 +15,13 @@ from backstay.backups.archive.root_backup import End, end_of
 from backstay.backups.archive.spool import Spool
 from backstay.repository.records import record_of
 from backstay.repository.repository import Repository
+from backstay.runtime import file_status
 from backstay.snapshot.opened import OpenedStore
 
 
 def archived_end(directory: Path, repository: Repository, backup: str) -> End | None:
     """The last change after `backup` in the spool at `directory`; None if it has none that can be read."""
-    if not directory.is_dir():
+    if not file_status.is_dir(directory):
         return None
     try:
         spool = Spool(directory, repository)

@@ -22,6 +22,7 @@ from backstay import errors
 from backstay.durable import Disk, translated, write_durable
 from backstay.repository import object_names
 from backstay.repository.records import StoredRecord
+from backstay.runtime import file_status
 from backstay.runtime.quick_dataclass import dataclass
 
 _NAME = re.compile(rf"root-({object_names.LINEAGE})-([0-9]{{16}})")
@@ -84,7 +85,7 @@ def put_root(
 
     `records` must contain the records of the last revision. `keys` are the names of the keys that encrypt the store.
     """
-    if not directory.is_dir():
+    if not file_status.is_dir(directory):
         return
     end = end_of(revision, records)
     value = {
@@ -126,7 +127,7 @@ class _File(NamedTuple):
 
 
 def _files(directory: Path) -> Iterator[_File]:
-    for path in directory.glob("root-*"):
+    for path in file_status.glob(directory, "root-*"):
         match = _NAME.fullmatch(path.name)
         if match is None:
             continue

@@ -31,6 +31,7 @@ from backstay.repository import object_names
 from backstay.repository.archive.batches import Batch, open_batch
 from backstay.repository.repository import Repository
 from backstay.repository.run.writer import WrittenRun
+from backstay.runtime import file_status
 
 MOST_BYTES = 2 << 30
 
@@ -107,7 +108,7 @@ class Spool:
         """Store the key of an epoch, which was made under the trust document `trust`."""
         if epoch is not None:
             for kind, text in (("trust", str(trust)), ("epoch", epoch.secret.hex())):
-                if not (path := self.directory / f"{kind}-{epoch.id}").exists():
+                if not file_status.exists(path := self.directory / f"{kind}-{epoch.id}"):
                     write_durable(self._disk, path, f"{text}\n".encode())
 
     def chain(self, lineage: str, sequence: int, revision: int) -> Sequence[Entry]:
@@ -179,7 +180,7 @@ class Spool:
             self._delete(self._unreadable.pop())
         needed = {str(entry.epoch) for entry in self.entries()}
         with translated(self.directory):
-            for path in (*self.directory.glob("epoch-*"), *self.directory.glob("trust-*")):
+            for path in (*file_status.glob(self.directory, "epoch-*"), *file_status.glob(self.directory, "trust-*")):
                 if path.name.partition("-")[2] not in needed:
                     path.unlink(missing_ok=True)
         for slot in self.store.list(object_names.KEYS):

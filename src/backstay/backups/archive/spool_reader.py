@@ -17,6 +17,7 @@ from backstay.repository.archive.batches import Batch
 from backstay.repository.archive.history import Archived
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.wait import poll
@@ -38,7 +39,7 @@ class SpooledHistory:
 
     def __call__(self, memory: WriterMemory, revision: int) -> Archived | None:
         """All records after the last backup, which `memory` describes, up to `revision`; None if a record is missing."""
-        if not self.directory.is_dir() or (self.needs_follower and not _is_followed(self.directory)):
+        if not file_status.is_dir(self.directory) or (self.needs_follower and not _is_followed(self.directory)):
             return None
         spool = Spool(self.directory, self.repository)
         for elapsed in poll(self.clock, timeout=self.patience_seconds, interval=_LOOK_SECONDS):

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
+from backstay.runtime import file_status
 from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
@@ -90,7 +91,7 @@ def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> N
 def read_reports(state: Path, cluster: str) -> Mapping[str, ArchiveReport]:
     """The reports of a cluster by copy. Unreadable files are ignored."""
     found = {}
-    for path in sorted(StateDirectory(state).archive_reports(cluster).glob("*")):
+    for path in sorted(file_status.glob(StateDirectory(state).archive_reports(cluster), "*")):
         try:
             found[path.name] = _decode(json.loads(path.read_bytes()))
         except OSError, ValueError, TypeError, KeyError:

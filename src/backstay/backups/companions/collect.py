@@ -21,6 +21,7 @@ from backstay.backups.companions.usable import is_truncated
 from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.repository.points.companions import LARGEST_FILE, Companion, CompanionFile, CompanionSet
+from backstay.runtime import file_status
 
 COMPANION_LEFT_OUT = declare(
     "companion-left-out",
@@ -176,7 +177,7 @@ class _Finder:
             raise errors.COMPANION_UNREADABLE.error(
                 f"cannot store `{word}` with the backup: this path does not exist", where=str(host)
             )
-        for path in self._below(word) if host.is_dir() and not host.is_symlink() else [word]:
+        for path in self._below(word) if file_status.is_dir(host) and not file_status.is_symlink(host) else [word]:
             self.kinds.setdefault(path, OTHER)
             self._chosen.append(path)
 
@@ -201,7 +202,7 @@ class _Finder:
     def _below(self, directory: str) -> Iterator[str]:
         for parent, names, files in os.walk(self.files.path(directory), onerror=self._notice):
             names.sort()
-            links = [name for name in names if (Path(parent) / name).is_symlink()]
+            links = [name for name in names if file_status.is_symlink(Path(parent) / name)]
             for name in sorted((*files, *links)):
                 yield self.files.host_path(Path(parent) / name)
 

@@ -39,6 +39,7 @@ from backstay.host.discovery import (
 )
 from backstay.host.discovery.installation import CONTROL_PLANE
 from backstay.host.discovery.pod_manifest import read_pod
+from backstay.runtime import file_status
 
 STATIC_POD_RESOURCES = "/etc/kubernetes/static-pod-resources"
 """OpenShift has a directory here for each revision of each static pod."""
@@ -265,7 +266,9 @@ def _of_mounts(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
 
 
 def _has_only_settings(files: HostFiles, directory: str) -> bool:
-    sizes = [path.lstat().st_size for path in islice(files.path(directory).rglob("*"), _MOST_SETTINGS + 1)]
+    sizes = [
+        path.lstat().st_size for path in islice(file_status.glob(files.path(directory), "**/*"), _MOST_SETTINGS + 1)
+    ]
     return len(sizes) <= _MOST_SETTINGS and sum(sizes) <= _MOST_SETTINGS_BYTES
 
 

@@ -63,7 +63,7 @@ from backstay.repository.points.writer import back_up
 from backstay.repository.record.events import record_backup
 from backstay.repository.records import record_of
 from backstay.repository.repository import Entropy, Repository
-from backstay.runtime import native
+from backstay.runtime import file_status, native
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
@@ -228,7 +228,7 @@ def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> Hash
         refuse_too_large(store)
         proven = source.saved.hash_kv or examine(store, progress)[0].hash_kv
     else:
-        if not store.path.is_dir():  # `begin` does not read the log of a data directory
+        if not file_status.is_dir(store.path):  # `begin` does not read the log of a data directory
             source.computing.begin(store.place)
         inspection, _ = examine(store, progress, classifies=True)
         source.computing.learn(inspection.classification)
@@ -367,7 +367,7 @@ def _tell_archive(state: WriterState, committed: CommittedPoint, store: OpenedSt
     """If this host has an archive, let it continue from the new point. After an error, it still follows the previous point."""
     manifest, revision = committed.manifest, committed.facts.revision
     directory = archive_directory(state.directory, manifest.cluster)
-    if directory.is_dir():
+    if file_status.is_dir(directory):
         with contextlib.suppress(errors.BackstayError):
             records = (record_of(*element) for element in store.elements(revision))
             put_root(LocalDisk(), directory, manifest.lineage, manifest.sequence, revision, records, _store_keys(store))
@@ -520,7 +520,7 @@ def require_room_for_base(source: Buffer, size: int, scratch: Path, location: st
         return
     needed = int(size * _packed_share(source) / 2)
     repository = Path(location)
-    if repository.is_dir():
+    if file_status.is_dir(repository):
         require_room(repository, needed, "the full backup")
     elif needed > spare_memory():
         require_room(scratch, needed, "the full backup", next_step=MOVE_SCRATCH)

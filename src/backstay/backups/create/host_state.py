@@ -56,6 +56,7 @@ from backstay.repository.points.writer_state import (
     encode_memory,
 )
 from backstay.repository.repository import Entropy, Repository, new_epoch, trust_rolled_back
+from backstay.runtime import file_status
 
 if TYPE_CHECKING:  # commands that only read a repository do not load it
     from backstay.history.last_backups import LastBackup, LastBackups
@@ -108,7 +109,7 @@ class WriterState:
     def at(self, location: str) -> WriterState:
         """The state for the repository at `location`: that of a copy, if this host has made one there."""
         copy = StateOfCopy(self.original, location)
-        return copy if copy.directory.exists() else self.original
+        return copy if file_status.exists(copy.directory) else self.original
 
     def found(self, key: SigningKey, roots: tuple[str, ...]) -> None:
         """Store the signing key and the root keys of a repository. Raises `TARGET_EXISTS`, and the errors of writing."""
@@ -158,7 +159,7 @@ class WriterState:
 
     def has_signing_key(self) -> bool:
         """Whether this host may sign backups."""
-        return self._key is not None or (self._directory / SIGNING_KEY).exists()
+        return self._key is not None or file_status.exists(self._directory / SIGNING_KEY)
 
     def maintaining_key(self) -> SigningKey:
         """The key that signs maintenance: the maintainer's key if it exists, else this host's key. Raises `SIGNING_KEY_INVALID`."""
@@ -229,7 +230,7 @@ class WriterState:
     def note_key_use(self, now: datetime) -> None:
         """Remember that an identity has decrypted a backup, if this host has a state of the repository."""
         with contextlib.suppress(OSError, errors.BackstayError):
-            if self._directory.is_dir():
+            if file_status.is_dir(self._directory):
                 rewrite(self._disk, self._directory / "key-used", now.isoformat().encode(), mode=0o600)
 
     def last_key_use(self) -> datetime | None:
@@ -399,7 +400,7 @@ class WriterState:
         """Remember a replaced root key at once, if this host knows the repository. Its next backup may be days away."""
         note = self._directory / f"trust-{repository.trust.number:016d}"
         with contextlib.suppress(OSError, errors.BackstayError):  # a command that only reads must work on a full disk
-            if repository.trust.root and self._directory.is_dir() and not note.exists():
+            if repository.trust.root and file_status.is_dir(self._directory) and not file_status.exists(note):
                 self.see_trust(repository)
 
     def see_trust(self, repository: Repository) -> None:
@@ -416,11 +417,11 @@ class WriterState:
     def root_documents(self) -> BlobStore | None:
         """This host's copies of the description and the trust documents; None if it has none."""
         directory = self._directory / _DOCUMENTS
-        return LocalStore(directory) if directory.is_dir() else None
+        return LocalStore(directory) if file_status.is_dir(directory) else None
 
     def keep_root_documents(self, repository: Repository) -> None:
         """Copy the description and the trust documents to this host. Only the root key could sign them again."""
-        if not self._directory.is_dir():
+        if not file_status.is_dir(self._directory):
             return
         with contextlib.suppress(OSError, errors.BackstayError):  # a full disk must not prevent a backup
             for name, data in repository.root_documents.items():
@@ -433,7 +434,7 @@ class WriterState:
         directory = self._directory / _DOCUMENTS
         with contextlib.suppress(OSError, errors.BackstayError):  # the next backup tries again
             stored = {blob.name for blob in repository.store.list("holds/")}
-            kept = {f"holds/{path.name}" for path in directory.glob("holds/[!.]*")}
+            kept = {f"holds/{path.name}" for path in file_status.glob(directory, "holds/[!.]*")}
             for name in sorted(filter(_HOLD.fullmatch, stored ^ kept)):
                 with contextlib.suppress(errors.ObjectDamaged, errors.SignatureWrong):
                     data = repository.fetch(name) if name in stored else (directory / name).read_bytes()
@@ -456,7 +457,7 @@ class WriterState:
 
     def _note(self, path: Path, text: str) -> None:
         """Write a small file unless it exists. An agent and a maintainer on one host may write it at the same time."""
-        if path.exists():
+        if file_status.exists(path):
             return
         with contextlib.suppress(errors.TargetExists):
             write_durable(self._disk, path, text.encode())

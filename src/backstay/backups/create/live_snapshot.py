@@ -15,6 +15,7 @@ from backstay.durable import LocalDisk, scratch_directory
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.formats.assessment import Answer
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import OpenedStore, open_file
@@ -67,7 +68,7 @@ class NamedStore:
     @property
     def described(self) -> Mapping[str, str]:
         """The description of the source that is stored with the backup."""
-        return {"kind": "directory" if self.store.path.is_dir() else "file", "name": self.store.path.name}
+        return {"kind": "directory" if file_status.is_dir(self.store.path) else "file", "name": self.store.path.name}
 
     def open(self) -> AbstractContextManager[OpenedStore]:
         """The store."""

@@ -19,6 +19,7 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
 from backstay.host.systemd import Systemd
+from backstay.runtime import file_status
 from backstay.telemetry import Reporter
 
 UNITS = "etc/systemd/system"
@@ -56,7 +57,7 @@ def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> lis
 def install(units: Mapping[str, str], directory: Path, state: Path, disk: Disk) -> list[str]:
     """Write the `changed_units`. Returns those that have replaced an older version."""
     changed = changed_units(units, directory, state)
-    replaced = [name for name in changed if (directory / name).exists()]
+    replaced = [name for name in changed if file_status.exists(directory / name)]
     directory.mkdir(parents=True, exist_ok=True)
     state.mkdir(mode=0o700, parents=True, exist_ok=True)
     for name, text in units.items():
@@ -67,7 +68,7 @@ def install(units: Mapping[str, str], directory: Path, state: Path, disk: Disk) 
 
 
 def _read(path: Path) -> str | None:
-    return path.read_text(encoding="utf-8", errors="replace") if path.exists() else None
+    return path.read_text(encoding="utf-8", errors="replace") if file_status.exists(path) else None
 
 
 def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
@@ -132,7 +133,7 @@ def plan_removal(cluster: str, all_clusters: Iterable[str], directory: Path) -> 
     # The units of a cluster `shop-archive` are not the archive of `shop`.
     foreign = {deployment_name(other) for other in all_clusters if other != cluster}
     candidates = (directory / f"{deployment_name(cluster)}{ending}" for ending in UNIT_ENDINGS)
-    files = tuple(file for file in candidates if file.exists() and file.stem not in foreign)
+    files = tuple(file for file in candidates if file_status.exists(file) and file.stem not in foreign)
     disabled = [file.name for file in files if file.name.endswith((".timer", "-archive.service"))]
     packaged = f"backstay@{cluster}.timer"
     if os.path.lexists(directory / "timers.target.wants" / packaged):

@@ -26,6 +26,7 @@ from backstay.backups.plain.file_names import is_sidecar
 from backstay.durable import scratch_directory
 from backstay.formats.data_directory import DATABASE, MEMBER, SNAP
 from backstay.repository.object_names import DESCRIPTION
+from backstay.runtime import file_status
 from backstay.snapshot.opened import source_error
 from backstay.snapshot.opened.data_directory import is_data_directory
 from backstay.snapshot.opened.downloads import path_of
@@ -89,11 +90,11 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
         if isinstance(source, BucketFolder):
             found |= {candidate.path: candidate for candidate in _in_bucket(source)}
             continue
-        if not source.exists():
+        if not file_status.exists(source):
             raise errors.SOURCE_NOT_FOUND.error(
                 f"`{source}` does not exist", where=str(source), next_step="check the path"
             )
-        if source.is_dir():
+        if file_status.is_dir(source):
             try:
                 every = list(_in_folder(source, [source.resolve()]))
             except OSError as problem:
@@ -140,10 +141,10 @@ def _first_snapshots(folder: Path) -> Iterator[Candidate]:
             return
         path = waiting.popleft()
         with suppress(OSError):
-            if not path.is_dir():
+            if not file_status.is_dir(path):
                 if (candidate := _look(path, is_named=False)).kind not in (FileRole.BESIDE, FileRole.UNFINISHED):
                     yield candidate
-            elif path == folder or not (path.is_symlink() or is_repository(path)):
+            elif path == folder or not (file_status.is_symlink(path) or is_repository(path)):
                 waiting += (child for child in path.iterdir() if not _is_ignored(child.name))
 
 
@@ -194,7 +195,7 @@ def _glance_at(file: BucketFile, scratch: Path) -> Glance:
 
 def _in_folder(folder: Path, trees: list[Path]) -> Iterator[Candidate]:
     """`trees` are the real directories that are being read. A link into or above one of them would cause an endless loop."""
-    entries = sorted(folder.iterdir(), key=lambda child: (child.is_symlink(), child.name))
+    entries = sorted(folder.iterdir(), key=lambda child: (file_status.is_symlink(child), child.name))
     here = []
     for path in entries:
         if _is_hidden(path.name):
@@ -202,7 +203,7 @@ def _in_folder(folder: Path, trees: list[Path]) -> Iterator[Candidate]:
         if os.path.isdir(path):
             if is_unfinished(path.name):
                 continue
-            if path.is_symlink():
+            if file_status.is_symlink(path):
                 target = path.resolve()
                 if any(target.is_relative_to(tree) or tree.is_relative_to(target) for tree in trees):
                     continue
@@ -212,7 +213,7 @@ def _in_folder(folder: Path, trees: list[Path]) -> Iterator[Candidate]:
             here.append(_look(path, is_named=False))
     yield from here
     database = folder / MEMBER / SNAP / DATABASE
-    if database.is_file() and not any(candidate.kind is FileRole.BACKUP for candidate in here):
+    if file_status.is_file(database) and not any(candidate.kind is FileRole.BACKUP for candidate in here):
         status = database.stat()
         yield Candidate(folder, FileRole.BACKUP, status.st_size, status.st_mtime, DATA_DIRECTORY)
 

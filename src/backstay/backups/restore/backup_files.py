@@ -18,6 +18,7 @@ from backstay.durable.state_directory import REPAIR_SNAPSHOTS
 from backstay.errors import BackstayError
 from backstay.host import DiskSpace, Host
 from backstay.host.silent_mounts import Mount, is_below
+from backstay.runtime import file_status
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.opened.file_type import HEAD_BYTES, UNFINISHED, is_database, packing
 
@@ -121,10 +122,10 @@ def _files_below(directory: Path, silent: Sequence[Mount]) -> Iterator[Path]:
     """The files in a directory and in its folders, because some tools create a folder for each date."""
     for entry in (child for child in _entries(directory) if not is_below(child, silent)):
         try:
-            if entry.is_file():
+            if file_status.is_file(entry):
                 yield entry
-            elif entry.is_dir() and not (entry / "member").is_dir():
-                yield from [child for child in _entries(entry) if child.is_file()]
+            elif file_status.is_dir(entry) and not file_status.is_dir(entry / "member"):
+                yield from [child for child in _entries(entry) if file_status.is_file(child)]
         except OSError:
             continue  # not readable for this user
 

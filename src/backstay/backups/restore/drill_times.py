@@ -16,6 +16,7 @@ from backstay.durable import Disk, make_directories
 from backstay.durable.atomic_write import rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
+from backstay.runtime import file_status
 
 _SMALL_BYTES = 16 << 20
 """Below this size, a drill mostly waits for etcd to start."""
@@ -45,7 +46,7 @@ WITHOUT_A_DRILL = DrillTimes(size=1 << 30, restore=10.0, start=3.0, compare=1.0)
 def remember_times(state_directory: Path, times: DrillTimes, disk: Disk) -> None:
     """Store `times`, if this host has a state directory. A failure only makes a forecast less exact."""
     with contextlib.suppress(BackstayError, OSError):
-        if state_directory.is_dir():
+        if file_status.is_dir(state_directory):
             path = _path(state_directory, times.size)
             make_directories(disk, path.parent, 0o700)
             rewrite(disk, path, json.dumps(asdict(times)).encode(), mode=0o600)

@@ -14,6 +14,7 @@ from backstay.durable import Disk, make_directories
 from backstay.durable.atomic_write import rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
+from backstay.runtime import file_status
 
 _MOST_KEPT = 64
 
@@ -21,7 +22,7 @@ _MOST_KEPT = 64
 def remember_drilled(state_directory: Path, sha256: str, program: EtcdProgram, disk: Disk) -> None:
     """Note that `program` has served the database with this checksum. A failure only makes a recovery slower."""
     with contextlib.suppress(BackstayError, OSError):
-        if sha256 and state_directory.is_dir() and not program.is_backstay:
+        if sha256 and file_status.is_dir(state_directory) and not program.is_backstay:
             path = _path(state_directory, sha256, program)
             make_directories(disk, path.parent, 0o700)
             rewrite(disk, path, b"", mode=0o600)
@@ -33,7 +34,9 @@ def was_drilled(state_directory: Path, sha256: str, program: EtcdProgram | None)
     """Whether this release of etcd has served the database with this checksum. False if that is unknown."""
     if not sha256 or program is None or program.is_backstay:
         return False
-    return os.path.isfile(_path(state_directory, sha256, program))  # `Path.is_file` raises without the permission
+    return os.path.isfile(
+        _path(state_directory, sha256, program)
+    )  # `file_status.is_file` raises without the permission
 
 
 def _path(state_directory: Path, sha256: str, program: EtcdProgram) -> Path:

@@ -24,7 +24,7 @@ from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.native_records import spilled_bytes
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
-from backstay.runtime import native
+from backstay.runtime import file_status, native
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
@@ -95,7 +95,7 @@ class RestoredPoint:
 
 def is_directory_target(text: str) -> bool:
     """Whether `--to` names a data directory: it ends with a slash, or is a directory."""
-    return text.endswith("/") or Path(text).is_dir()
+    return text.endswith("/") or file_status.is_dir(Path(text))
 
 
 def plan_restore(
@@ -115,7 +115,7 @@ def plan_restore(
 
 def refuse_existing_file(target: Path) -> None:
     """Raise `TARGET_EXISTS` if anything has the name `target`."""
-    if target.exists() or target.is_symlink():
+    if file_status.exists(target) or file_status.is_symlink(target):
         raise errors.TARGET_EXISTS.error(f"`{target}` exists", where=str(target))
 
 

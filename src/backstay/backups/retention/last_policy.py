@@ -15,6 +15,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import LocalDisk, rewrite
 from backstay.policy.retention.policy import CALENDAR, Count, Policy, Rule
+from backstay.runtime import file_status
 from backstay.text.time_zones import read_zone
 
 
@@ -28,7 +29,7 @@ def last_policy(directory: Path, cluster: str) -> Policy | None:
 
 def remember_policy(directory: Path, cluster: str, policy: Policy) -> None:
     """Store `policy`, if this host has a state of the repository. After a failure, the next check tries again."""
-    if directory.is_dir() and policy != last_policy(directory, cluster):
+    if file_status.is_dir(directory) and policy != last_policy(directory, cluster):
         with suppress(OSError, errors.BackstayError):
             rewrite(LocalDisk(), _file(directory, cluster), _encode(policy), mode=0o600)
 

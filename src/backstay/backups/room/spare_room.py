@@ -22,6 +22,7 @@ from backstay.policy.plain_retention import Retention
 from backstay.policy.retention.policy import DAY, EXTRA_KEPT, Policy
 from backstay.repository import object_names
 from backstay.repository.repository import Repository
+from backstay.runtime import file_status
 
 _WHAT = "the next scheduled backups, which come first"
 _STILL_SCHEDULED = timedelta(days=8)
@@ -45,7 +46,7 @@ def require_spare_room(
     next backups count.
     """
     directory = Path(repository.store.location)
-    if not directory.is_dir():
+    if not file_status.is_dir(directory):
         return
     kept = 0 if policy is None else days_kept(policy)
     within = EXTRA_KEPT if policy is None else max(policy.all_within, EXTRA_KEPT)

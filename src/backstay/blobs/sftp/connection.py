@@ -22,6 +22,7 @@ from backstay import errors
 from backstay.blobs.interface import CHUNK_BYTES, not_found
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.https.pem import tidy_pem
+from backstay.runtime import file_status
 from backstay.runtime.small_files import read_small
 from backstay.text.encoding import decode_leniently
 
@@ -157,7 +158,7 @@ class SftpConnection:
         """The next step for a server whose host key is not in `known_hosts`."""
         options = self.options
         folder = options.known_hosts.parent
-        make = "" if folder.is_dir() else suggest(ROUTINE, "mkdir -p -m 700 {} && ", folder)
+        make = "" if file_status.is_dir(folder) else suggest(ROUTINE, "mkdir -p -m 700 {} && ", folder)
         scan = make + suggest(ROUTINE, "ssh-keyscan -p {} {} >> {}", options.port, options.host, options.known_hosts)
         return f"add the key with `{scan}`, and compare its fingerprint with the one on the server"
 
@@ -175,7 +176,7 @@ class SftpConnection:
 
     async def _connect(self) -> _Session:
         options = self.options
-        if not options.known_hosts.is_file():
+        if not file_status.is_file(options.known_hosts):
             why = f"the file `{options.known_hosts}` does not exist"
             raise errors.STORAGE_HOST_UNKNOWN.error(
                 "the SSH host key of the server is unknown",

@@ -25,6 +25,7 @@ from backstay.durable.os_errors import RoomRefusedError
 from backstay.durable.pacing import STEP_BYTES, is_paced
 from backstay.durable.room import grant_room
 from backstay.durable.unsupported_operations import warn
+from backstay.runtime import file_status
 
 BLOCK_BYTES = 256 << 10
 LIMIT_BYTES = 1 << 30
@@ -175,7 +176,7 @@ class _Blocks:
         self._has_yielded = False
 
     def has(self, key: str) -> bool:
-        return self._path(key).exists()
+        return file_status.exists(self._path(key))
 
     def read(self, key: str) -> bytes | None:
         path = self._path(key)
@@ -228,7 +229,7 @@ class _Blocks:
             self._size += added
             return
         found = []
-        for path in self._directory.glob("*/*"):
+        for path in file_status.glob(self._directory, "*/*"):
             with contextlib.suppress(OSError):
                 status = path.stat()
                 found.append((status.st_mtime, status.st_size, path))

@@ -14,6 +14,7 @@ from backstay.durable import LocalDisk, durable_file, write_durable
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats.encryption_metadata import name_of
 from backstay.resolve.decryption_keys import read_text
+from backstay.runtime import file_status
 from backstay.store.encryption.key_file import KEY_SIZE, label_for, new_key_file, read_keys
 
 _MODE = 0o600
@@ -46,7 +47,7 @@ def new_key(call: Call, *, file: Path) -> None:
     that you may remove them. FILE keeps its owner and mode, and a link stays a link. Only the owner can read a new FILE. Keep a
     copy of it, but not beside the backups.
     """
-    older = read_text(file) if file.exists() else ""
+    older = read_text(file) if file_status.exists(file) else ""
     kept = [key for key in (read_keys(older, str(file)) if older else ()) if key is not None]
     secret = os.urandom(KEY_SIZE)
     content = new_key_file(secret, older).encode()

@@ -25,6 +25,7 @@ from backstay.resolve.configured_keys import public_keys, setup_keys
 from backstay.resolve.key_files import is_lasting
 from backstay.resolve.kits import read_kit_file
 from backstay.resolve.new_repository import identity_text, make_repository
+from backstay.runtime import file_status
 
 recipient_option = click.option(
     "--recipient",
@@ -128,7 +129,7 @@ def command(
         options = replace(options, kit=read_kit_file(root_key).keys)
     planned, _ = init.planned_recipients(options, os.urandom)
     for path in filter(None, (new_identity, recovery_kit)):
-        if path.exists():
+        if file_status.exists(path):
             raise errors.TARGET_EXISTS.error(f"`{path}` exists", where=str(path))
     if call.dry_run:
         plan: dict[str, Plain] = {
@@ -156,7 +157,7 @@ def command(
         made = make_repository(call.location, options, call.access, call.reporting, keep)
     except BaseException:
         for path in filter(None, (new_identity, recovery_kit)):
-            if path.exists():
+            if file_status.exists(path):
                 call.reporting.warn(
                     f"backstay wrote secret keys to `{path}` before the error. The repository may have been created anyway, and "
                     f"would then need these keys. Delete the file only if `{suggest(OWN, 'backstay list {}', call.location)}` "
@@ -178,7 +179,7 @@ def _with_existing_keys(
     named = call.access.named
     has_recipients = bool(options.recipients or options.passphrase)
     files = [] if has_recipients else [Path(name) for name in call.access.identity_files]
-    if named is not None and named.entry.identity is not None and named.entry.identity.exists():
+    if named is not None and named.entry.identity is not None and file_status.exists(named.entry.identity):
         files.append(named.entry.identity)
     for file in files:
         given = {public: label for label, public in (*options.recipients, *options.offline_recipients)}

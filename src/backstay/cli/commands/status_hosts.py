@@ -19,6 +19,7 @@ from backstay.errors.suggest import OWN, Command, suggest
 from backstay.remote.session import Session
 from backstay.resolve.repositories import Access
 from backstay.resolve.status.configured import configured_statuses
+from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.text.plural import enumerated, plural
 
@@ -39,7 +40,7 @@ class HostStatus:
 def read_status(session: Session, name: str, cluster: str, verbose: bool) -> HostStatus:
     """Runs on the host: `status` with its backstay.toml. Changes nothing."""
     file = session.host.path(SYSTEM_CONFIGURATION)
-    if not file.exists():
+    if not file_status.exists(file):
         return HostStatus(host=name, problem="no set-up, no timer", exit_status=ExitStatus.WARNINGS, has_setup=False)
     statuses = configured_statuses([file], cluster, 1.0, Access.from_arguments((), session.environment), session)
     return HostStatus(

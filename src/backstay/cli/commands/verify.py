@@ -40,6 +40,7 @@ from backstay.resolve.breaks import warn_of_shared_names
 from backstay.resolve.folders import is_folder
 from backstay.resolve.repositories import state_of
 from backstay.resolve.repository_names import Named
+from backstay.runtime import file_status
 from backstay.snapshot.verify import Level
 from backstay.text.plural import counted
 
@@ -228,14 +229,14 @@ def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subse
     from backstay.cli.output.folder import show_verified
 
     path = Path(call.location)
-    kind = "a file" if path.is_file() else "a folder of snapshots"
+    kind = "a file" if file_status.is_file(path) else "a folder of snapshots"
     if level == DRILLED or at != "latest" or cluster or subset:
         raise errors.USAGE.error(
             f"`{call.location}` is {kind}, but --at, --cluster, --subset and the level `drilled` need a repository",
             next_step="leave out these options to verify every file; "
             f"`{suggest(OWN, 'backstay drill {}', call.location)}` starts a real etcd on the newest good one",
         )
-    if path.is_file():
+    if file_status.is_file(path):
         return verify_file(call, path, call.access.unpacking(), Level[level.upper()])
     return show_verified(call, [path], call.access.unpacking(), Level[level.upper()])
 

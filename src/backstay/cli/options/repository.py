@@ -34,6 +34,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
 from backstay.resolve.repository_names import look_up
+from backstay.runtime import file_status
 
 if TYPE_CHECKING:
     from backstay.backups.all_copies.repository_place import RepositoryPlace
@@ -260,10 +261,10 @@ def _require_use_of_passphrase(location: str) -> None:
     parsed, is_new = parse_location(location), click.get_current_context().info_name == "init"
     if parsed.scheme != "file":
         return
-    is_there = (Path(parsed.path) / DESCRIPTION).is_file()
+    is_there = file_status.is_file(Path(parsed.path) / DESCRIPTION)
     if is_new and is_there:
         raise errors.REPOSITORY_EXISTS.error(f"`{location}` already has a repository", where=location)
-    if not is_new and not Path(parsed.path).is_dir():
+    if not is_new and not file_status.is_dir(Path(parsed.path)):
         raise errors.STORAGE_ABSENT.error(f"the directory `{location}` does not exist", where=location)
 
 

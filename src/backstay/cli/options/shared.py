@@ -34,6 +34,7 @@ from backstay.cli.options.option_groups import FLAGS, CommandBody, Family, attac
 from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
 from backstay.durable import unsupported_operations
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds, password_required, resolve
+from backstay.runtime import file_status
 
 CONNECTION = "Connection (also from BACKSTAY_* and ETCDCTL_* variables)"
 OUTPUT = "Output"
@@ -174,11 +175,11 @@ def chosen_files(config: str) -> list[Path]:
     Raises `CONFIGURATION_NOT_FOUND`.
     """
     directory = Path(config)
-    if config and directory.is_file():
+    if config and file_status.is_file(directory):
         return [directory]  # `chosen_file` needs the context of click, which other threads do not have
-    if not config or not directory.is_dir():
+    if not config or not file_status.is_dir(directory):
         return [chosen_file(config)]
-    found = sorted(path for path in directory.glob("*.toml") if path.is_file())
+    found = sorted(path for path in file_status.glob(directory, "*.toml") if file_status.is_file(path))
     if not found:
         raise errors.CONFIGURATION_NOT_FOUND.error("the directory has no configuration file (`*.toml`)", where=config)
     return found

@@ -24,6 +24,7 @@ from backstay.cluster.certificates import AUTHORITY
 from backstay.cluster.certificates.layout import HEALTHCHECK
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
+from backstay.runtime import file_status
 
 FILE_NAME = "cluster.json"
 FORMAT = 1
@@ -52,7 +53,7 @@ class LocalMember:
     @property
     def has_data(self) -> bool:
         """Whether the member was ever started or restored."""
-        return (self.data_directory / "member" / "wal").is_dir()
+        return file_status.is_dir(self.data_directory / "member" / "wal")
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,6 +18,7 @@ from backstay.cluster.local.processes import ProcessIdentity, find_member, has_e
 from backstay.cluster.local.up import exclusive
 from backstay.durable import translated
 from backstay.durable.temporary import find_leftovers
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import wait_until
 from backstay.telemetry import Progress
@@ -86,7 +87,7 @@ def take_down(plan: DownPlan, clock: Clock, progress: Progress) -> DownReport:
         stopped = [_stop(name, identity, clock, progress) for name, identity in plan.processes]
         for path in plan.removes:
             with translated(path):
-                if path.is_dir() and not path.is_symlink():
+                if file_status.is_dir(path) and not file_status.is_symlink(path):
                     shutil.rmtree(path)
                 else:
                     path.unlink()

@@ -22,6 +22,7 @@ from backstay.cluster.local.processes import ProcessIdentity, find_member, send
 from backstay.cluster.local.up import exclusive
 from backstay.durable import Disk, translated, write_durable
 from backstay.errors.suggest import OWN, suggest
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 
 
@@ -83,7 +84,9 @@ def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
             f"`{suggest(OWN, 'backstay cluster up --directory {}', cluster.directory)}`",
         )
     taken = (member.data_directory.with_name(f"{member.name}.emptied-{number}") for number in range(1, 1000))
-    return BreakPlan(cluster, member, find_member(cluster, member), next(path for path in taken if not path.exists()))
+    return BreakPlan(
+        cluster, member, find_member(cluster, member), next(path for path in taken if not file_status.exists(path))
+    )
 
 
 def break_member(plan: BreakPlan, clock: Clock, disk: Disk) -> BreakReport:
@@ -95,7 +98,7 @@ def break_member(plan: BreakPlan, clock: Clock, disk: Disk) -> BreakReport:
             await_end(plan.process, member.name, clock)
         if plan.aside is not None:
             # The marker comes first: without it, an interrupted command would leave a member that starts under its old id.
-            if not cluster.emptied_file(member).exists():
+            if not file_status.exists(cluster.emptied_file(member)):
                 write_durable(disk, cluster.emptied_file(member), b"")
             with translated(plan.aside):
                 member.data_directory.rename(plan.aside)

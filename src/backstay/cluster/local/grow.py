@@ -13,6 +13,7 @@ from backstay.cluster.local.members import Starter
 from backstay.cluster.local.next_command import whole_members
 from backstay.cluster.membership import Membership
 from backstay.cluster.start_timeouts import newest_write
+from backstay.runtime import file_status
 
 
 def grow(starter: Starter) -> None:
@@ -31,11 +32,11 @@ def grow(starter: Starter) -> None:
         membership = Membership(client, starter.clock, str(starter.cluster.directory))
         _settle_peer_address(starter, membership, first)
         for member in others:
-            if not starter.cluster.emptied_file(member).exists():
+            if not file_status.exists(starter.cluster.emptied_file(member)):
                 _join(starter, membership, member)
     # Wait only after all members are voters. A learner that does not find a leader at once needs seven seconds more than a voter.
     for member in others:
-        if not starter.cluster.emptied_file(member).exists():
+        if not file_status.exists(starter.cluster.emptied_file(member)):
             starter.wait_until_serving(member)
 
 

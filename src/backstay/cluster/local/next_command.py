@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from backstay.cluster.local.cluster_json import LocalCluster, LocalMember
 from backstay.errors.suggest import OWN, suggest
+from backstay.runtime import file_status
 
 
 def whole_members(cluster: LocalCluster, without: LocalMember | None = None) -> list[LocalMember]:
     """The members whose data was not removed on purpose. `without` is a member that does not count."""
-    return [member for member in cluster.members if member != without and not cluster.emptied_file(member).exists()]
+    return [
+        member
+        for member in cluster.members
+        if member != without and not file_status.exists(cluster.emptied_file(member))
+    ]
 
 
 def has_quorum(cluster: LocalCluster, without: LocalMember | None = None) -> bool:

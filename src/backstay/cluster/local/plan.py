@@ -21,6 +21,7 @@ from backstay.cluster.local.grow_source import GrownDirectory, read_directory
 from backstay.cluster.local.next_command import has_quorum, next_command, whole_members
 from backstay.durable import refuse_occupied
 from backstay.errors.known_values import known
+from backstay.runtime import file_status
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.data_directory import is_data_directory
@@ -72,7 +73,7 @@ class UpPlan:
 def plan_up(wish: UpOptions, chance: random.Random, progress: Progress) -> UpPlan:
     """The plan for `wish`. Raises `CLUSTER_DIFFERS`, `ETCD_PROGRAM_MISSING`, `USAGE`, and the errors of reading the source."""
     directory = wish.directory.absolute()
-    if (directory / FILE_NAME).exists():
+    if file_status.exists(directory / FILE_NAME):
         return _going_on(load_cluster(directory), wish)
     refuse_occupied(directory)
     if wish.program is None:
@@ -94,7 +95,7 @@ def plan_up(wish: UpOptions, chance: random.Random, progress: Progress) -> UpPla
     source = wish.source.absolute() if wish.source is not None else None
     if source is None:
         return _founding(_cluster(directory, wish, name, count, chance, Origin.NEW, None), wish)
-    if source.is_dir() and is_data_directory(source):
+    if file_status.is_dir(source) and is_data_directory(source):
         progress.begin(f"reading {source}", None)
         grown = read_directory(source, wish.program)
         cluster = _cluster(directory, wish, name, count, chance, Origin.DIRECTORY, source, grown.name)

@@ -12,6 +12,7 @@ from backstay.cluster.local.processes import find_member
 from backstay.etcd.client import Client
 from backstay.etcd.health import EndpointHealth, health_of
 from backstay.etcd.messages.results import MemberStatus
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.text.values import hex_id
 
@@ -88,7 +89,7 @@ def _report(
 ) -> MemberReport:
     process, status = find_member(cluster, member), health.status
     problem = "" if health.problem is None else health.problem.why or health.problem.what
-    is_emptied = cluster.emptied_file(member).exists()
+    is_emptied = file_status.exists(cluster.emptied_file(member))
     return MemberReport(
         member.name,
         member.client_url,

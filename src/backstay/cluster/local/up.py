@@ -24,6 +24,7 @@ from backstay.cluster.local.next_command import whole_members
 from backstay.cluster.local.plan import UpPlan, targets_of
 from backstay.durable import Disk, require_room, translated, write_durable
 from backstay.durable.room import LOG_FILE_BYTES
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
@@ -70,7 +71,7 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
     if plan.is_new:
         _require_room_for_servers(cluster)
         with translated(cluster.directory):
-            if not cluster.directory.is_dir():
+            if not file_status.is_dir(cluster.directory):
                 tools.disk.make_directory(cluster.directory, DIRECTORY_MODE)
                 tools.disk.sync_directory(cluster.directory.parent)
     with exclusive(cluster):
@@ -95,7 +96,7 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
             for member in whole:
                 starter.wait_until_serving(member)
         for member in cluster.members:
-            if cluster.emptied_file(member).exists():
+            if file_status.exists(cluster.emptied_file(member)):
                 grow.rejoin(starter, member)
                 starter.wait_until_serving(member)
                 with translated(cluster.emptied_file(member)):
@@ -134,14 +135,14 @@ def _require_room_for_servers(cluster: LocalCluster) -> None:
     """etcd does not ask for room. Each member allocates two files for its log, and one that joins gets the database."""
     needed = len(cluster.members) * 2 * LOG_FILE_BYTES
     database = cluster.members[0].data_directory / "member" / "snap" / "db"
-    if cluster.origin is Origin.DIRECTORY and database.is_file():
+    if cluster.origin is Origin.DIRECTORY and file_status.is_file(database):
         needed += (len(cluster.members) - 1) * database.stat().st_size
     require_room(cluster.directory, needed, "the new members")
 
 
 def _restored(cluster: LocalCluster, tools: UpTools) -> HashPromise | None:
     """Restore the directories of the members, unless they exist; returns the HashKV that the cluster must have."""
-    if cluster.data.exists():
+    if file_status.exists(cluster.data):
         return None
     if cluster.origin is not Origin.FILE:
         with translated(cluster.data):

@@ -19,6 +19,7 @@ from backstay.host.accounts import groups_of, ids_of
 from backstay.host.discovery import Installation, etcd_flags
 from backstay.host.discovery.k0s_snap import is_of_k0s
 from backstay.recover.host.intact_data import has_operating_system, unmounted_disk
+from backstay.runtime import file_status
 
 SYNC_ROUNDS = 100
 SYNC_BYTES = 8192
@@ -81,7 +82,7 @@ def private_paths(etcd: Installation | None, data_dir: Path | None, root: Path) 
 
 def _is_shielded(path: Path, root: Path) -> bool:
     """Whether other users can at most list `path`, or cannot pass a directory between `root` and it."""
-    harmful = stat.S_IWOTH if path.is_dir() else stat.S_IROTH | stat.S_IWOTH
+    harmful = stat.S_IWOTH if file_status.is_dir(path) else stat.S_IROTH | stat.S_IWOTH
     parents = (parent for parent in path.resolve().parents if root.resolve() in parent.parents)
     return not _rights_of_others(path) & harmful or any(not _rights_of_others(one) & stat.S_IXOTH for one in parents)
 
@@ -110,8 +111,8 @@ def closed_paths(host: Host, etcd: Installation, data_dir: Path) -> Iterator[Clo
                 if is_plain and (needed >> shift) & ~status.st_mode:
                     yield ClosedPath(path, status.st_uid, status.st_gid, stat.S_IMODE(status.st_mode))
 
-    if not data_dir.exists():
-        for parent in closed([next(filter(Path.is_dir, data_dir.parents))], stat.S_IWUSR):
+    if not file_status.exists(data_dir):
+        for parent in closed([next(filter(file_status.is_dir, data_dir.parents))], stat.S_IWUSR):
             yield parent._replace(path=data_dir, is_missing=True)
     tops = [top for top in (data_dir, etcd.wal_dir) if top is not None]
     keys = list(dict.fromkeys(etcd.paths[name] for name in etcd_flags.PATHS if name in etcd.paths and "file" in name))
@@ -137,7 +138,7 @@ def sync_seconds(directory: Path) -> tuple[float, ...]:
 
 def _tree(top: Path) -> Iterator[Path]:
     """A directory of data or of the log, and etcd's files in it. etcd ignores others, such as `lost+found`."""
-    yield from (top, top / "member", *sorted(top.glob("*.wal")))
+    yield from (top, top / "member", *sorted(file_status.glob(top, "*.wal")))
     for folder, folders, files in os.walk(top / "member"):
         yield from (Path(folder) / name for name in sorted([*folders, *files]))
 

@@ -23,6 +23,7 @@ from backstay.host.logs import Log, parse_log
 from backstay.host.member.static_pod import ETCD_LOGS, POD_LOGS, read_pod_logs
 from backstay.host.probe import Probe
 from backstay.host.service_commands import show_log
+from backstay.runtime import file_status
 
 _LAST_END_SECONDS = 5.0
 
@@ -66,6 +67,6 @@ def lacks_container(host: Host, etcd: Installation) -> bool:
     """Whether other pods have logs on this host, but etcd's pod has none."""
     pattern, directory = ETCD_LOGS.get(etcd.kind), host.path(POD_LOGS)
     try:
-        return pattern is not None and any(directory.iterdir()) and not any(directory.glob(pattern))
+        return pattern is not None and any(directory.iterdir()) and not any(file_status.glob(directory, pattern))
     except OSError:
         return False

@@ -38,6 +38,7 @@ from backstay.recover.host.saved_pki import awaited_pki
 from backstay.recover.states import (
     ON_STANDBY,
 )
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.kubelet_settings import read_kubelet_settings
 
@@ -145,7 +146,9 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         facts,
         machine=os.uname().machine,
         clock=host.clock(),
-        missing_programs=frozenset(name for name in PROGRAMS if not any((d / name).exists() for d in directories)),
+        missing_programs=frozenset(
+            name for name in PROGRAMS if not any(file_status.exists(d / name) for d in directories)
+        ),
         open_recovery=recovery,
         lacks_saved_pki=pki is not None,
         is_pki_half_changed=pki is not None and pki.has_begun,
@@ -255,7 +258,11 @@ def _is_missing(path: str) -> bool:
 def masked_unit(host: Host) -> Path | None:
     """The link that masks etcd's unit, if the unit itself still exists."""
     mask, *originals = (host.path(f"{directory}/{systemd.UNIT}") for directory in systemd_unit.DIRECTORIES)
-    return mask if mask.is_symlink() and os.readlink(mask) == os.devnull and any(map(Path.is_file, originals)) else None
+    return (
+        mask
+        if file_status.is_symlink(mask) and os.readlink(mask) == os.devnull and any(map(file_status.is_file, originals))
+        else None
+    )
 
 
 def why_not_run(program: Path) -> str:
@@ -280,7 +287,7 @@ def why_not_run(program: Path) -> str:
 def _why_not_started(host: Host, installation: Installation) -> str:
     """Why systemd cannot run the unit's command, "" if it can."""
     directory = installation.working_directory
-    if directory is not None and not directory.is_dir():
+    if directory is not None and not file_status.is_dir(directory):
         return f"WorkingDirectory={directory} does not exist"
     if installation.unit and installation.user and ids_of(host.root, installation.user, installation.group) is None:
         is_group = ids_of(host.root, installation.user) is not None
@@ -295,7 +302,7 @@ def change_times(etcd: Installation) -> dict[Path, float]:
     times = {}
     for path in filter(None, (*settings, *etcd.paths.values(), etcd.program)):
         with contextlib.suppress(OSError):
-            if path.is_file():
+            if file_status.is_file(path):
                 times[path] = path.stat().st_ctime
     return times
 

@@ -36,6 +36,7 @@ from backstay.host.control_plane import is_locked
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.recover.bootstrap.survivors import end_of_log
 from backstay.recover.host.intact_data import newer_log
+from backstay.runtime import file_status
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.consistency import NOT_ETCD
 from backstay.snapshot.contents import Contents
@@ -233,7 +234,7 @@ def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
 
 def _was_never_used(stored: StoredFacts) -> bool:
     """Whether etcd has only begun to create the database. It does so before it looks for the other members."""
-    is_small = stored.path.is_file() and stored.path.stat().st_size <= NEW_DATABASE_BYTES
+    is_small = file_status.is_file(stored.path) and stored.path.stat().st_size <= NEW_DATABASE_BYTES
     return is_small and any(finding.code == NOT_ETCD.code for finding in stored.findings)
 
 
@@ -296,7 +297,7 @@ def _content(path: Path) -> bytes:
 
 def _in_raft_snapshot(snap: Path) -> History:
     """The keys of the v2 API in the newest raft snapshot that is not damaged, which is the one that etcd takes."""
-    for path in sorted(snap.glob("*.snap"), reverse=True):
+    for path in sorted(file_status.glob(snap, "*.snap"), reverse=True):
         try:
             return History(v2_keys=raft_snapshot.custom_content(raft_snapshot.decode_file(path.read_bytes()).data))
         except PermissionError as problem:
@@ -308,7 +309,7 @@ def _in_raft_snapshot(snap: Path) -> History:
 
 def _with_old_entries(found: History, snap: Path, log_dir: Path) -> History:
     """Add the v2 requests that etcd replays at its start: those after the newest raft snapshot. Raises the errors of the log."""
-    names = (raft_snapshot.parse_name(path.name) for path in snap.glob("*.snap"))
+    names = (raft_snapshot.parse_name(path.name) for path in file_status.glob(snap, "*.snap"))
     taken = max((name.index for name in names if name is not None), default=0)
     log = read_segments(log_dir, taken, newest=copied)
     if damage := [finding for finding in log.findings if finding.severity is Severity.ERROR]:

@@ -42,6 +42,7 @@ from backstay.host.interface import LOG_LINES
 from backstay.host.logs import OUT_OF_MEMORY, SHORT_LIFE_SECONDS, parse_log, time_of
 from backstay.host.member.find import Members
 from backstay.recover import journal as recovery_journal
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.wait import poll
 from backstay.text.plural import counted
@@ -297,7 +298,7 @@ def _with_log(member: Vitals, etcd: Installation, facts: Facts, host: Host) -> V
 def _last_intervention(host: Host, now: float) -> float:
     with contextlib.suppress(OSError):
         directories = map(host.path, (recovery_journal.DIRECTORY, repair_journal.DIRECTORY))
-        times = (file.stat().st_mtime for directory in directories for file in directory.glob("*/*.json*"))
+        times = (file.stat().st_mtime for directory in directories for file in file_status.glob(directory, "*/*.json*"))
         return max((written for written in times if written <= now), default=0)
     return 0
 

@@ -38,6 +38,7 @@ from backstay.host.member.kubelet import Kubelet
 from backstay.host.member.unit import UnitMember
 from backstay.recover.host import kubelet_certificate
 from backstay.recover.join.comparison import compare_learner
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
 from backstay.text.typed_json import from_json, to_json
@@ -173,7 +174,7 @@ class WriteFile(Step):
     @classmethod
     def of(cls, what: str, path: Path, after: str, mode: int = 0o644) -> WriteFile:
         """The step that gives `path` this content."""
-        missing = [parent for parent in path.parents if not parent.exists()]
+        missing = [parent for parent in path.parents if not file_status.exists(parent)]
         return cls(what=what, path=path, before=text_of(path), after=after, mode=mode, new_parents=len(missing))
 
     def __str__(self) -> str:
@@ -433,7 +434,7 @@ class CopyFromContainer(Step):
         return f"copy {self.inside} out of the container {self.name} to {self.target}"
 
     def apply(self, machine: Machine) -> None:
-        if not self.target.exists():
+        if not file_status.exists(self.target):
             partial = free_name(Path(f"{self.target}.partial"))
             run_docker(machine.host, "cp", "--archive", f"{self.name}:{self.inside}", str(partial))
             move(partial, self.target, machine.disk)

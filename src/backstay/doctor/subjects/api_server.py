@@ -28,6 +28,7 @@ from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import host_of, port_of
 from backstay.host.service_commands import control, show_log
 from backstay.recover.host.admin_kubeconfig import ADMIN_CONF
+from backstay.runtime import file_status
 from backstay.verdict.state import FIRST_REVISION
 
 API_SERVER_NOT_READY = declare(
@@ -157,7 +158,7 @@ def _corrected(url: str, etcd: Installation) -> str:
 def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     """Put a copy of the moved manifest back. It never replaces a file, which somebody may have edited since."""
     target = Path(proof.subject)
-    if facts.moved_api_manifest is None or target.exists():
+    if facts.moved_api_manifest is None or file_status.exists(target):
         return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", target.parent))
     moved = facts.moved_api_manifest
     if (choice := service.choose_manifest(API_SERVER, facts)) is not None:

@@ -31,6 +31,7 @@ from backstay.host.discovery import HostFiles, Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
 from backstay.host.member.manual import stop_advice
 from backstay.recover.bootstrap.survivors import NO_LOG
+from backstay.runtime import file_status
 from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED
 from backstay.snapshot.opened.downloads import shown
 from backstay.verdict.membership import serve_together
@@ -408,7 +409,7 @@ def rescue(facts: Facts) -> Repair | None:
     target = HostFiles(facts.root).path(f"/var/lib/{etcd.container}-data")
     inside = str(Path("/", etcd.flags.get("data-dir") or f"{etcd.name}.etcd"))
     copy = CopyFromContainer(etcd.container, inside, target)
-    return None if target.exists() else Repair("copy etcd's only data out of its container", (copy,))
+    return None if file_status.exists(target) else Repair("copy etcd's only data out of its container", (copy,))
 
 
 def _mount(directory: Path, draft: Draft) -> bool:
@@ -423,7 +424,7 @@ def _mount(directory: Path, draft: Draft) -> bool:
     return any(
         draft.substitute(f"mount {right}", whole_path(path), right.replace("\\", r"\\"), is_right)
         for path in volumes
-        if path == _USUAL_DIRECTORY or (draft.path(path) / "member").is_dir()
+        if path == _USUAL_DIRECTORY or file_status.is_dir(draft.path(path) / "member")
     )
 
 

@@ -20,6 +20,7 @@ from backstay.host import DiskSpace
 from backstay.host.accounts import ids_of
 from backstay.host.discovery import HostFiles
 from backstay.host.silent_mounts import ANSWER_SECONDS
+from backstay.runtime import file_status
 from backstay.text.plural import counted
 from backstay.text.values import size_text
 
@@ -400,4 +401,6 @@ def _opened(closed: ClosedPath, uid: int, gid: int) -> Step:
     before = (closed.uid, closed.gid, closed.mode)
     if closed.is_parent:
         return SetAccess(closed.path, before, (closed.uid, closed.gid, closed.mode | 0o111))
-    return SetAccess(closed.path, before, (uid, gid, closed.mode | (0o700 if closed.path.is_dir() else 0o600)))
+    return SetAccess(
+        closed.path, before, (uid, gid, closed.mode | (0o700 if file_status.is_dir(closed.path) else 0o600))
+    )

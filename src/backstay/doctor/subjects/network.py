@@ -41,6 +41,7 @@ from backstay.host.member.processes import data_directory_of
 from backstay.https.loopback import is_loopback
 from backstay.https.proxies import UnsupportedProxy, proxy_for
 from backstay.recover.host.reachability import OPEN_THE_PORTS
+from backstay.runtime import file_status
 
 PORT_TAKEN = declare(
     "port-taken",
@@ -305,7 +306,7 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
             units = HostFiles(facts.root).path(systemd_unit.DIRECTORIES[0])
             links = (
                 Move.aside(link, link.with_name(f".{link.name}.disabled"))
-                for link in units.glob(f"*.wants/{second.unit}")
+                for link in file_status.glob(units, f"*.wants/{second.unit}")
             )
             steps: tuple[Step, ...] = (StopUnit(second.unit), *links)
             return service.repair(facts, proof, f"stop the second etcd; its data stays in {second.data_dir}", *steps)

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from enum import Enum
 from pathlib import Path
 
+from backstay.runtime import file_status
 from backstay.text.encoding import decode_text
 
 SIZE_LIMIT_BYTES = 1 << 20
@@ -102,7 +103,7 @@ class HostFiles:
     def is_file(self, host_path: str) -> bool:
         """Whether `host_path` is a regular file or a link to one."""
         try:
-            return self.readable_path(host_path).is_file()
+            return file_status.is_file(self.readable_path(host_path))
         except OSError:
             return False
 
@@ -121,11 +122,15 @@ class FilesOfStoppedHost(HostFiles):
     def readable_path(self, host_path: str) -> Path:
         belongs = self.path(host_path)
         waits = self._aside / belongs.name
-        return waits if belongs.parent == self._manifests and not belongs.exists() and waits.exists() else belongs
+        return (
+            waits
+            if belongs.parent == self._manifests and not file_status.exists(belongs) and file_status.exists(waits)
+            else belongs
+        )
 
     def names(self, host_path: str, pattern: str = "*") -> list[str]:
         found = super().names(host_path, pattern)
-        if self.path(host_path) != self._manifests or not self._aside.is_dir():
+        if self.path(host_path) != self._manifests or not file_status.is_dir(self._aside):
             return found
         waiting = fnmatch.filter(os.listdir(self._aside), pattern)
         return sorted({*found, *(f"{host_path.rstrip('/')}/{name}" for name in waiting)})

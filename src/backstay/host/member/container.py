@@ -16,6 +16,7 @@ from backstay.host.member import hold_file
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.host.member.interface import HostMember, LogTail, Obstacle
 from backstay.host.member.processes import unknown_owner
+from backstay.runtime import file_status
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -93,5 +94,5 @@ class ContainerMember(HostMember):
 def _missing_files(etcd: Installation) -> Iterator[Obstacle]:
     """A running container keeps a mounted file that somebody has deleted on the host."""
     for flag, path in etcd.paths.items():
-        if flag.endswith("-file") and flag not in etcd.unmounted and not path.is_file():
+        if flag.endswith("-file") and flag not in etcd.unmounted and not file_status.is_file(path):
             yield Obstacle(why=f"the file of --{flag} is missing: {path}", remedy=f"put {path} back")

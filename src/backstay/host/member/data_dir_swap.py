@@ -27,6 +27,7 @@ from backstay.durable import Disk, make_directories, translated
 from backstay.durable.rename import move
 from backstay.errors.suggest import advice
 from backstay.host.member import removal_note
+from backstay.runtime import file_status
 
 _MEMBER_NOTES = ("member_id", removal_note.NAME)
 """Bitnami's scripts describe the member in these files, and would harm another member by them."""
@@ -88,7 +89,7 @@ class DirectoryExchange:
     @property
     def is_occupied(self) -> bool:
         """Whether any data is in etcd's place."""
-        return any(one.live.exists() for one in self.renames)
+        return any(file_status.exists(one.live) for one in self.renames)
 
     @property
     def is_done(self) -> bool:
@@ -107,7 +108,7 @@ def put_in_place(exchange: DirectoryExchange, disk: Disk) -> None:
         _move_member_notes(exchange.live, exchange.kept, disk)
     for one in exchange.renames:
         if one.is_done:
-            if not one.live.exists():
+            if not file_status.exists(one.live):
                 raise RestoredDataLost.of(one)
             continue
         _move_boot_directory_aside(one, disk)
@@ -147,7 +148,7 @@ def _is_restored_in_place(rename: DirectoryExchange) -> bool:
 def _move(source: Path, target: Path, disk: Disk) -> None:
     """Rename `source`. A directory that is created for `target` gets the owner of the one that `source` leaves."""
     for parent in reversed(target.parents):
-        if not parent.exists():
+        if not file_status.exists(parent):
             with translated(parent):
                 make_directories(disk, parent, _MODE)
                 if os.geteuid() == 0:
@@ -166,8 +167,8 @@ def _move_member_notes(source: Path, target: Path, disk: Disk) -> None:
 
 
 def _member_notes(directory: Path) -> Iterator[Path]:
-    yield from (directory / name for name in _MEMBER_NOTES if (directory / name).is_file())
-    if (directory / _PROXY).is_dir():
+    yield from (directory / name for name in _MEMBER_NOTES if file_status.is_file(directory / name))
+    if file_status.is_dir(directory / _PROXY):
         yield directory / _PROXY
 
 

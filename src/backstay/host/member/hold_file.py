@@ -12,6 +12,7 @@ from pathlib import Path
 
 from backstay.durable import Disk, translated, write_durable
 from backstay.host.member.data_dir_swap import DirectoryExchange
+from backstay.runtime import file_status
 
 NAME = "proxy"
 _TEXT = (
@@ -21,12 +22,12 @@ _TEXT = (
 
 def is_held(data_directory: Path) -> bool:
     """Whether the directory has the file."""
-    return (data_directory / NAME).is_file()
+    return file_status.is_file(data_directory / NAME)
 
 
 def create(data_directory: Path, disk: Disk) -> None:
     """Create the file, unless the directory is missing."""
-    if data_directory.is_dir() and not (data_directory / NAME).exists():
+    if file_status.is_dir(data_directory) and not file_status.exists(data_directory / NAME):
         write_durable(disk, data_directory / NAME, _TEXT, mode=0o644)
 
 

@@ -18,6 +18,7 @@ from backstay.host.control_plane import ETCD
 from backstay.host.discovery.k0s_snap import find_controller
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.host.member.unit import UnitMember
+from backstay.runtime import file_status
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,7 +45,7 @@ class K0sMember(UnitMember):
         So a joining member gets an empty file, which etcd turns into an empty database.
         """
         for snap in _snapshot_directories(exchanges):
-            if not (snap / "db").exists():
+            if not file_status.exists(snap / "db"):
                 write_durable(self.disk, snap / "db", b"", mode=0o600)
                 with translated(snap):
                     status = snap.stat()
@@ -75,4 +76,4 @@ class K0sMember(UnitMember):
 def _snapshot_directories(exchanges: Sequence[DirectoryExchange]) -> Iterator[Path]:
     """The new `member/snap`. If the data directory is a mount point, only `member` is exchanged."""
     places = (exchange.restored / name for exchange in exchanges for name in ("member/snap", "snap"))
-    return filter(Path.is_dir, places)
+    return filter(file_status.is_dir, places)

@@ -15,6 +15,7 @@ from backstay.host.member import hold_file, removal_note
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.host.member.interface import HostMember, LogTail, Obstacle
 from backstay.host.pod import PodHost, PodRequest
+from backstay.runtime import file_status
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -66,7 +67,7 @@ class PodMember(HostMember):
 
     def _stop_pod(self) -> None:
         self.host.request(PodRequest.STOP)
-        if self._directory.is_dir():  # an interrupted exchange may have moved it
+        if file_status.is_dir(self._directory):  # an interrupted exchange may have moved it
             removal_note.put_inside(self._directory, self.disk)
 
     def _supervises(self, process: Process) -> Maybe[bool]:

@@ -13,6 +13,7 @@ from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.errors.unknown import Maybe, Unknown
 from backstay.host import Host, Process
 from backstay.host.discovery import HostFiles, etcd_flags
+from backstay.runtime import file_status
 
 _DELETED = " (deleted)"
 _OUTSIDE_OF_MOUNT = PurePosixPath("/")
@@ -164,6 +165,6 @@ def _without_links(directory: Path, parts: Sequence[str]) -> Path | None:
 
 def _is_elsewhere(link: Path, expected: Path) -> bool:
     try:
-        return not (expected.exists() and expected.samefile(link))
+        return not (file_status.exists(expected) and expected.samefile(link))
     except OSError:
         return False  # the descriptor was closed in the meantime, or this user may not look

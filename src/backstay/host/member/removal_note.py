@@ -11,6 +11,7 @@ from pathlib import Path
 
 from backstay.durable import Disk, translated
 from backstay.durable.rename import move
+from backstay.runtime import file_status
 
 NAME = "member_removal.log"
 
@@ -27,10 +28,10 @@ def put_beside(data_directory: Path, disk: Disk) -> None:
 
 def _move(source: Path, target: Path, disk: Disk) -> None:
     """A hook that fails leaves an empty note, which must not replace a real one."""
-    if not source.is_file():
+    if not file_status.is_file(source):
         return
     with translated(source):
-        if target.exists():
+        if file_status.exists(target):
             (target if source.stat().st_size else source).unlink()
-    if source.exists():
+    if file_status.exists(source):
         move(source, target, disk)

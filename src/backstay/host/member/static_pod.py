@@ -28,6 +28,7 @@ from backstay.host.member.interface import HostMember, LogTail, Obstacle, read_t
 from backstay.host.member.kubelet import Kubelet, runtime_obstacles
 from backstay.host.member.processes import unknown_owner
 from backstay.host.start_limits import is_without_probes, without_probes
+from backstay.runtime import file_status
 from backstay.runtime.wait import wait_until
 
 _log = logging.getLogger(__name__)
@@ -72,19 +73,19 @@ class StaticPodMember(HostMember):
     def stop(self) -> None:
         """Raises `MANIFEST_LOST`."""
         parked = self._parked_manifest
-        if not parked.parent.exists():
+        if not file_status.exists(parked.parent):
             with translated(parked.parent):
                 self.disk.make_directory(parked.parent, 0o700)
                 self.disk.sync_directory(parked.parent.parent)
         for copy in discover(self.host.root).rivals_of(self.manifest, self.program):
             move(copy.path, parked.with_name(copy.path.name))
-        if parked.exists() and is_without_probes(self.manifest):
+        if file_status.exists(parked) and is_without_probes(self.manifest):
             self.manifest.unlink()
-        if self.manifest.exists() and parked.exists():
+        if file_status.exists(self.manifest) and file_status.exists(parked):
             raise self._two_manifests()
-        if self.manifest.exists():
+        if file_status.exists(self.manifest):
             move(self.manifest, parked)
-        elif not parked.exists():
+        elif not file_status.exists(parked):
             raise errors.MANIFEST_LOST.error(f"the manifest of {self.program} is missing", where=str(self.manifest))
         self.kubelet.note_change()
 
@@ -94,10 +95,10 @@ class StaticPodMember(HostMember):
     def start(self) -> None:
         """Raises `MANIFEST_LOST`."""
         parked = self._parked_manifest
-        if not parked.exists():
-            if not self.manifest.exists():
+        if not file_status.exists(parked):
+            if not file_status.exists(self.manifest):
                 raise errors.MANIFEST_LOST.error(f"the manifest of {self.program} is missing", where=str(parked))
-        elif not self.manifest.exists():
+        elif not file_status.exists(self.manifest):
             move(parked, self.manifest)
         elif is_without_probes(self.manifest):
             os.replace(parked, self.manifest)  # in one step, so that the kubelet always finds exactly one manifest
@@ -136,7 +137,7 @@ class StaticPodMember(HostMember):
 
     def _supervises(self, process: Process) -> Maybe[bool]:
         if process.static_pod:
-            logs = next(self.host.path(POD_LOGS).glob(f"*_*_{process.static_pod}"), None)
+            logs = next(file_status.glob(self.host.path(POD_LOGS), f"*_*_{process.static_pod}"), None)
             if logs is not None:
                 return self._is_own_pod(logs.name.split("_")[1])
             if self.program != ETCD and os.path.isdir(self.host.path(f"/var/lib/kubelet/pods/{process.static_pod}")):
@@ -158,7 +159,7 @@ class StaticPodMember(HostMember):
         """Whether the pod NAME-NODE is this member's, unless it comes from another manifest, such as that of `etcd-events`."""
         directory = self._files.host_path(self.manifest.parent)
         pods = list(static_pods(self._files, manifests_in(self._files, directory)))
-        own = {pod.name for pod in pods if pod.path == self.manifest or not pod.path.exists()}
+        own = {pod.name for pod in pods if pod.path == self.manifest or not file_status.exists(pod.path)}
         matching = [pod.name for pod in pods if name.startswith(f"{pod.name}-")]
         if not matching:
             return name.startswith(f"{self.program}-")  # its manifest is gone, or cannot be read
@@ -199,7 +200,7 @@ class StaticPodMember(HostMember):
         return [container for container in containers if container.is_running and self._is_own_pod(container.pod)]
 
     def _started_before_manifest(self) -> tuple[Process, ...]:
-        if not self.manifest.exists():
+        if not file_status.exists(self.manifest):
             return self.processes()
         manifest_age = self.clock.now().timestamp() - self.manifest.stat().st_mtime
         return tuple(process for process in self.processes() if (process.started_seconds_ago or 0.0) > manifest_age)
@@ -209,7 +210,7 @@ class StaticPodMember(HostMember):
         if is_without_probes(self.manifest):
             return True
         parked = self._parked_manifest
-        text = without_probes(parked.read_text(encoding="utf-8")) if parked.exists() else ""
+        text = without_probes(parked.read_text(encoding="utf-8")) if file_status.exists(parked) else ""
         if not text:
             return False
         copy = parked.with_name(f".{parked.name}.lent")
@@ -248,7 +249,7 @@ def read_pod_logs(host: Host, pattern: str, lines: int = LOG_LINES) -> LogTail |
 
     A program that has just restarted has written little, so earlier logs count too. Their names count the restarts.
     """
-    paths = sorted(host.path(POD_LOGS).glob(pattern), key=_modified)
+    paths = sorted(file_status.glob(host.path(POD_LOGS), pattern), key=_modified)
     starts = 2 if lines <= LOG_LINES else _MOST_LOGS
     tails = [read_tail(path, lines) for path in paths[-starts:]]
     if not tails:
@@ -259,7 +260,7 @@ def read_pod_logs(host: Host, pattern: str, lines: int = LOG_LINES) -> LogTail |
 
 def put_copies_back(aside: Path, manifests: Path, *, exclude: Collection[str] = ()) -> None:
     """Move the files that are still in `aside` back into the kubelet's directory, except those with a name in `exclude`."""
-    if aside.is_dir():
+    if file_status.is_dir(aside):
         for path in sorted(aside.iterdir()):
             if path.name not in exclude:
                 move(path, manifests / path.name)

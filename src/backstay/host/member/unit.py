@@ -23,6 +23,7 @@ from backstay.host.journald import KLOG
 from backstay.host.member.interface import HostMember, LogTail, Obstacle, read_tail
 from backstay.host.member.processes import unknown_owner
 from backstay.host.start_limits import lift_timeout, restore_timeout
+from backstay.runtime import file_status
 
 HELD = "held-by-backstay.conf"
 _HOLDS = """\
@@ -72,12 +73,12 @@ class UnitMember(HostMember):
 
     def hold(self) -> None:
         systemd = self._systemd
-        if not self._hold_file.exists():
+        if not file_status.exists(self._hold_file):
             rewrite(self.disk, self._hold_file, _HOLDS.encode())
         systemd.reload()
 
     def release(self) -> None:
-        if self._hold_file.exists():
+        if file_status.exists(self._hold_file):
             self._hold_file.unlink()
             self._systemd.reload()
 

@@ -18,7 +18,7 @@ from backstay import errors
 from backstay.formats.go_yaml import load_yaml
 from backstay.kube.api_server.proxy import proxy_of
 from backstay.kube.safe_access import text
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.small_files import read_small
 
@@ -130,9 +130,9 @@ def kubeconfig_to_name(environment: Mapping[str, str], root: Path) -> Path | Non
 
 def _usual_files(environment: Mapping[str, str], root: Path | None) -> list[Path]:
     if named := [Path(entry) for entry in environment.get("KUBECONFIG", "").split(os.pathsep) if entry]:
-        return [path for path in named if path.exists()]
+        return [path for path in named if file_status.exists(path)]
     own = machine.home(environment) / _USUAL
-    if own.exists():
+    if file_status.exists(own):
         return [own]
     if root is not None and os.path.isfile(root / _KUBEADM):
         return [root / _KUBEADM]

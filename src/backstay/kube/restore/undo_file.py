@@ -20,6 +20,7 @@ from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.steps import Plan
 from backstay.kube.safe_access import text
 from backstay.kube.values import JsonObject
+from backstay.runtime import file_status
 from backstay.sources.open import open_direct
 from backstay.sources.selection import Selection
 
@@ -50,7 +51,7 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
 def saved_objects(directory: Path) -> Iterator[tuple[Path, list[JsonObject]]]:
     """The readable undo files of `directory` with their objects, newest first. Their names are their times."""
     with suppress(BackstayError, OSError, ValueError):
-        for file in sorted(directory.glob("[0-9]*.db"), reverse=True):
+        for file in sorted(file_status.glob(directory, "[0-9]*.db"), reverse=True):
             with open_direct(str(file)) as source:
                 saved = [json.loads(item.value) for item in source.items(Selection(b"/"))]
             yield file, saved

@@ -29,6 +29,7 @@ from pathlib import Path
 
 from backstay.lab.cluster.pods import Pod, command_of, read_pods
 from backstay.lab.isolation import addresses, fence
+from backstay.runtime import file_status
 
 MANIFESTS = "etc/kubernetes/manifests"
 CONTAINERS = "containers.json"
@@ -246,7 +247,7 @@ class Kubelet:
             state=RUNNING,
             created=time.time(),
             log=str(log),
-            log_begins=log.stat().st_size if log.exists() else 0,
+            log_begins=log.stat().st_size if file_status.exists(log) else 0,
         )
         running = _Running(pod, container, None, time.monotonic())
         try:

@@ -17,6 +17,8 @@ from typing import Any
 
 import yaml
 
+from backstay.runtime import file_status
+
 _DIRECTORY_MODE, _FILE_MODE = 0o755, 0o644
 """The modes of what the kubelet creates for a hostPath. etcd warns about a data directory with this mode."""
 
@@ -108,10 +110,10 @@ def command_of(pod: Pod, root: Path, private: Path) -> list[str]:
 
 def _prepare(volume: Volume, path: Path) -> None:
     """Create a missing hostPath if its type allows that, and check the type."""
-    if not path.exists() and volume.kind in ("", "DirectoryOrCreate"):
+    if not file_status.exists(path) and volume.kind in ("", "DirectoryOrCreate"):
         path.mkdir(parents=True)
         path.chmod(_DIRECTORY_MODE)
-    elif not path.exists() and volume.kind == "FileOrCreate":
+    elif not file_status.exists(path) and volume.kind == "FileOrCreate":
         path.touch()  # the kubelet does not create the parents of a file
         path.chmod(_FILE_MODE)
     wanted = volume.kind.removesuffix("OrCreate").lower()

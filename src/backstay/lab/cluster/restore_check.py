@@ -11,6 +11,7 @@ from pathlib import Path
 from backstay.lab.cluster.kubelet import Container
 from backstay.lab.cluster.pods import read_pods
 from backstay.lab.cluster.scene import Scene
+from backstay.runtime import file_status
 
 _OLD_TOOL = "it was restored by the tools of an older release: restore with the etcdutl of the server's release"
 _FOREIGN_MEMBER = ("no leader", "added remote peer", "failed to find remote peer in cluster")
@@ -41,8 +42,8 @@ def why_not_on(scene: Scene, wanted: str) -> str:
     if copy := _copy(scene, container):
         return copy
     path = used.relative_to(scene.host) if used is not None and used.is_relative_to(scene.host) else used
-    if not scene.path(wanted).exists():
-        if (stray := scene.path("default.etcd")).exists():
+    if not file_status.exists(scene.path(wanted)):
+        if file_status.exists(stray := scene.path("default.etcd")):
             return f"the restore had no --data-dir: its data is in {stray.name}, in this directory"
         return f"etcd runs on {path}, and {wanted} does not exist yet: restore into it first"
     if scene.values is not None and len(scene.values) < 10:
@@ -64,8 +65,8 @@ def _copy(scene: Scene, container: Container) -> str:
 def why_no_etcd(scene: Scene) -> str:
     """Why etcd does not run."""
     if not any(pod.name == "etcd" for pod in read_pods(scene.manifests)):
-        aside = [path.name for path in scene.manifests.parent.glob("*.y*ml")] + [
-            path.name for path in scene.host.glob("*.y*ml")
+        aside = [path.name for path in file_status.glob(scene.manifests.parent, "*.y*ml")] + [
+            path.name for path in file_status.glob(scene.host, "*.y*ml")
         ]
         where = f"; {aside[0]} is beside it" if aside else ""
         return f"etcd does not run: its manifest is not in {scene.manifests.relative_to(scene.host)}{where}"
@@ -80,7 +81,9 @@ def why_no_answer(scene: Scene) -> str:
     if scene.serves:
         return ""
     log = scene.behind / "etcd.log"
-    if log.exists() and any(phrase in log.read_text(errors="replace")[-20_000:] for phrase in _FOREIGN_MEMBER):
+    if file_status.exists(log) and any(
+        phrase in log.read_text(errors="replace")[-20_000:] for phrase in _FOREIGN_MEMBER
+    ):
         return f"etcd runs and never has a leader: {_OLD_TOOL}"
     return f"etcd runs and does not answer: {scene.error}"
 

@@ -28,6 +28,7 @@ from backstay.lab.cluster.settings import ETCD, LabSettings, read_settings
 from backstay.lab.isolation import linux_namespaces, process_marks
 from backstay.lab.state.attempt import Beat, write_beat
 from backstay.lab.state.directories import LabDirectory, write_whole
+from backstay.runtime import file_status
 from backstay.runtime.child_processes import python_command
 
 FILE = "supervisor.json"
@@ -77,7 +78,7 @@ def _bring_disk(lab_dir: LabDirectory, settings: LabSettings, disk: Path) -> boo
     disk.mkdir(parents=True, exist_ok=True)
     if not os.path.ismount(disk) and not linux_namespaces.mount_disk(disk, settings.disk_mebibytes):
         return False
-    if lab_dir.disk.is_dir() and not any(disk.iterdir()):
+    if file_status.is_dir(lab_dir.disk) and not any(disk.iterdir()):
         shutil.copytree(lab_dir.disk, disk, symlinks=True, dirs_exist_ok=True)
     return True
 

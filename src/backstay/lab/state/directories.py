@@ -18,7 +18,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import translated
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 
 NOTES = "notes"
 
@@ -54,7 +54,7 @@ class LabDirectory:
         """Remove everything except the learner's notes."""
         for directory in (self.behind, self.disk):
             shutil.rmtree(directory, ignore_errors=True)
-        if self.host.is_dir():
+        if file_status.is_dir(self.host):
             for entry in self.host.iterdir():
                 if entry.name != NOTES:
                     remove(entry)
@@ -110,7 +110,7 @@ def labs_directory(environment: Mapping[str, str]) -> LabsDirectory:
 
 def remove(path: Path) -> None:
     """Remove a file or a directory; it may be missing."""
-    if path.is_dir() and not path.is_symlink():
+    if file_status.is_dir(path) and not file_status.is_symlink(path):
         for directory, _, _ in os.walk(path):
             with contextlib.suppress(OSError):
                 os.chmod(directory, 0o700)  # its permissions may have been removed

@@ -188,7 +188,7 @@ def main(words: list[str]) -> int:
             name, _, value = word[2:].partition("=")
             flags[name] = value
     for name in _FILES:
-        if name in flags and not Path(flags[name]).is_file():
+        if name in flags and not os.path.isfile(flags[name]):
             say(f"Error: --{name}: open {flags[name]}: no such file or directory")
             return 1
     try:

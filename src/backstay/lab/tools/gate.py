@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 from backstay.lab.isolation import addresses, fence, process_marks
+from backstay.runtime import file_status
 
 _HOST_DIRECTORIES = ("/etc/kubernetes/", "/var/lib/etcd", "/opt/", "/backup/", "/var/lib/crash")
 _ASKS_ETCD = ("etcdctl", "backstay")
@@ -45,7 +46,7 @@ def refused(program: str, arguments: list[str], directory: str, ports: frozenset
     """Why the program is not started; "" if it is."""
     for word in arguments:
         path = word.partition("=")[2] if word.startswith("-") else word
-        if path.startswith(_HOST_DIRECTORIES) and not Path(path).exists():
+        if path.startswith(_HOST_DIRECTORIES) and not file_status.exists(Path(path)):
             return f"the host is this directory: write {path.lstrip('/')}, without the first slash"
     if program == "etcd":
         named = list(addresses.of_server(arguments, os.environ))

@@ -22,6 +22,7 @@ from backstay.lab.cluster.object_store import ObjectStore, Refused
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.isolation import fence
 from backstay.lab.tools import here
+from backstay.runtime import file_status
 
 _WRITES = ("apply", "create", "replace")
 _WITH_VALUE = (
@@ -190,11 +191,11 @@ def _given(options: dict[str, Any]) -> Iterator[dict[str, Any]]:
     """The objects in all files of `-f`; the files of a directory are sorted by name. Raises `Refused` in kubectl's words."""
     for file in options["files"]:
         path = Path(file)
-        if not path.is_dir():
+        if not file_status.is_dir(path):
             yield from _documents(file)
             continue
-        inside = sorted(path.rglob("*") if options["is_recursive"] else path.iterdir())
-        found = [child for child in inside if child.suffix in _ENDINGS and child.is_file()]
+        inside = sorted(file_status.glob(path, "**/*") if options["is_recursive"] else path.iterdir())
+        found = [child for child in inside if child.suffix in _ENDINGS and file_status.is_file(child)]
         if not found:
             raise Refused(f"error: error reading [{file}]: recognized file extensions are [{' '.join(_ENDINGS)}]")
         for manifest_file in found:

@@ -6,6 +6,7 @@ import sys
 
 from backstay.lab.cluster.kubelet import REQUEST, STOPPED
 from backstay.lab.tools import here
+from backstay.runtime import file_status
 
 
 def main(arguments: list[str]) -> int:
@@ -18,7 +19,7 @@ def main(arguments: list[str]) -> int:
     if words[0] in ("restart", "stop", "start"):
         (scene.behind / REQUEST).write_text(words[0])
         return 0
-    state = "inactive (dead)" if (scene.behind / STOPPED).exists() else "active (running)"
+    state = "inactive (dead)" if file_status.exists(scene.behind / STOPPED) else "active (running)"
     sys.stdout.write(f"kubelet.service - kubelet: a stand-in for the lab\n     Active: {state}\n")
     for container in scene.containers:
         sys.stdout.write(f"     {container.state:<8} {container.pod} ({container.manifest}) {container.problem}\n")

@@ -48,6 +48,7 @@ from backstay.recover.sources.choice import SourceChoice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
 from backstay.recover.sources.unread_storage import ETCD_SERVES
 from backstay.recover.votes import voter_of, votes_of
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot import restore as snapshot_restore
@@ -457,7 +458,9 @@ def _other_directories(data_directory: Path, host: Host) -> tuple[Path, ...]:
     except OSError:
         return ()
     return tuple(
-        directory for directory in beside if directory != data_directory and (directory / "member" / "snap").is_dir()
+        directory
+        for directory in beside
+        if directory != data_directory and file_status.is_dir(directory / "member" / "snap")
     )
 
 

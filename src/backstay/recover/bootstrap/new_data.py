@@ -28,6 +28,7 @@ from backstay.recover.sources.choice import SourceChoice, why_not_all
 from backstay.recover.sources.reader import ONLY_A_BACKUP, reopened
 from backstay.recover.sources.rows import with_loss
 from backstay.recover.step_context import Result, Work
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
@@ -72,7 +73,7 @@ def build(
 def check(work: Work[RecoverPlan]) -> Result:
     """Raise an error if the snapshot has changed since it was examined, or if there is no room."""
     plan = work.plan
-    if not plan.snapshot.exists():
+    if not file_status.exists(plan.snapshot):
         raise _missing(plan)
     if plan.is_built:
         return {}
@@ -100,9 +101,9 @@ def restore(work: Work[RecoverPlan]) -> Result:
 
 def _move_built(plan: RecoverPlan, built: Path, disk: Disk) -> Result:
     saved = built.with_name(_RESULT)
-    if built.exists():
+    if file_status.exists(built):
         move(built, plan.data_target, disk)
-    if not plan.data_target.exists() or not saved.exists():
+    if not file_status.exists(plan.data_target) or not file_status.exists(saved):
         raise _missing(plan)
     if plan.log_target is not None:
         remove_tree(plan.data_target / "member" / "wal", disk)
@@ -190,7 +191,7 @@ def _result(
 
 def _is_fixed(local: LocalSource, plan: RecoverPlan) -> bool:
     """Whether the source is one file that nothing should change. A log grows, and a database is flushed, until etcd is stopped."""
-    return local.path.is_file() and local.rolled_with is None and local.path.absolute() != plan.own.database
+    return file_status.is_file(local.path) and local.rolled_with is None and local.path.absolute() != plan.own.database
 
 
 def _missing(plan: RecoverPlan) -> errors.BackstayError:

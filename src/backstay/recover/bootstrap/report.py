@@ -18,6 +18,7 @@ from backstay.recover.host.plan import PkiAction
 from backstay.recover.sources.candidate import Kind, unpacking_for
 from backstay.recover.sources.rows import SourceRow
 from backstay.recover.step_context import Work
+from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 
 
@@ -117,7 +118,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     aside = plan.aside
     copies = (
         [f"copies of manifests were moved away, because the kubelet would run them too: {aside}"]
-        if aside.is_dir() and any(aside.iterdir())
+        if file_status.is_dir(aside) and any(aside.iterdir())
         else []
     )
     restored = journal.result("restore") or {}  # earlier releases did not write the next three fields
@@ -180,7 +181,7 @@ def _for_new_machines(plan: RecoverPlan) -> list[str]:
 def _left_by_killed_commands(plan: RecoverPlan) -> list[str]:
     """A command that is killed just before its journal begins leaves what it has fetched."""
     own = staging_beside(plan.data_target, plan.id)
-    left = sorted(set(own.parent.glob(own.name.replace(plan.id, "*T*Z"))) - {own})
+    left = sorted(set(file_status.glob(own.parent, own.name.replace(plan.id, "*T*Z"))) - {own})
     return [
         f"an earlier recovery has left an unencrypted copy of its source; when all is well, remove it: {path}"
         for path in left
@@ -189,9 +190,9 @@ def _left_by_killed_commands(plan: RecoverPlan) -> list[str]:
 
 def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -> Loss:
     first = plan.exchanges[0]
-    if not first.kept.exists():
+    if not file_status.exists(first.kept):
         return unknown("there was no old data", None)
-    if not any(first.kept.rglob("*.wal")) and plan.log_directory is None:
+    if not any(file_status.glob(first.kept, "**/*.wal")) and plan.log_directory is None:
         return unknown("the old data has no log", first.kept)  # an etcd that found no data leaves an empty database
     if plan.is_built:
         return unknown("when the plan was made, the old data was missing, or was an empty cluster", first.kept)

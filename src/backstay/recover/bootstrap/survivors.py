@@ -21,6 +21,7 @@ from backstay.formats.wal.layout import Metadata
 from backstay.history.fingerprint import raft_index_of
 from backstay.host.control_plane import is_locked
 from backstay.recover.sources.candidate import MemberFiles
+from backstay.runtime import file_status
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import OpenedStore, open_file
@@ -155,7 +156,7 @@ def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
     is_running = is_locked(host.data_directory / "member" / "snap" / "db")
     state = RUNNING if is_running else STANDING_BY if stands_by else STOPPED
     data, revision, hashed, compacted = IN_USE if is_running else NONE, Revision(0), 0, NO_COMPACTION
-    if not is_running and (host.data_directory / "member").is_dir():
+    if not is_running and file_status.is_dir(host.data_directory / "member"):
         try:
             with snapshot_restore.open_source(
                 host.data_directory, skip_hash_check=False, wal_directory=host.log_directory

@@ -30,6 +30,7 @@ from backstay.recover.distributions.procedure import (
 )
 from backstay.recover.distributions.tar_gz import names_in, new_archive
 from backstay.repository.points.companions import CompanionFile
+from backstay.runtime import file_status
 from backstay.snapshot.opened.folder import snapshot_of
 
 STOP = suggest(ROUTINE, "sudo -E /usr/local/bin/disable-etcd.sh")
@@ -112,9 +113,9 @@ def _resources(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFil
 def _archive_beside(source: Path) -> Path | None:
     """The archive that `cluster-backup.sh` has written together with a snapshot. Raises `COMPANIONS_MISSING` if it is damaged."""
     with contextlib.suppress(errors.SourceUnknown, OSError):  # a data directory is not a folder with a snapshot
-        source = snapshot_of(source) if source.is_dir() else source
+        source = snapshot_of(source) if file_status.is_dir(source) else source
     named = _SNAPSHOT.fullmatch(source.name)
-    if named is None or not (archive := source.with_name(f"static_kuberesources{named[1]}.tar.gz")).exists():
+    if named is None or not file_status.exists(archive := source.with_name(f"static_kuberesources{named[1]}.tar.gz")):
         return None
     if not any(name.startswith(f"{_RESOURCES}/") for name in names_in(archive) or ()):
         raise errors.COMPANIONS_MISSING.error(

@@ -37,6 +37,7 @@ from backstay.recover.sources.candidate import LocalSource, unpacking_for
 from backstay.recover.sources.member import local_member
 from backstay.recover.sources.rows import with_loss
 from backstay.repository.points.companions import CompanionFile
+from backstay.runtime import file_status
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import Target
 from backstay.sources.stored import StoredSource
@@ -91,7 +92,7 @@ def prepare(
     source, choice = options.snapshot, options.choice
     present = local_member(discovery.chosen, discovery, files)
     own = present.files
-    unpacking = unpacking_for(options.unpacking, adopts_log=(source / "member").is_dir())
+    unpacking = unpacking_for(options.unpacking, adopts_log=file_status.is_dir(source / "member"))
     with snapshot_restore.open_source(source, skip_hash_check=options.skip_hash_check, unpacking=unpacking) as store:
         facts = snapshot_restore.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
         is_on_node = distribution_of(discovery) is distribution

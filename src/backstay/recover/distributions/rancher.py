@@ -33,6 +33,7 @@ from backstay.recover.distributions.procedure import (
     in_url,
     move_aside_command,
 )
+from backstay.runtime import file_status
 
 _SERVER_LINE = r"""^ *["']?server["']? *:"""
 _PUT_ASIDE = """sudo sed -E -i "s/^ *[\\"']?server[\\"']? *:/# before the reset: &/" {}"""
@@ -238,7 +239,7 @@ def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
     if not lines:
         return ""
     with translated(settings):
-        before = settings.read_text(encoding="utf-8").rstrip() if settings.exists() else ""
+        before = settings.read_text(encoding="utf-8").rstrip() if file_status.exists(settings) else ""
     content = "".join(f"{line}\n" for line in (before, *lines) if line)
     with contextlib.suppress(ValueError):
         if etcd_flags.of_yaml(content).keys() >= {line.partition(":")[0] for line in lines}:

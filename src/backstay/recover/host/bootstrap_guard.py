@@ -18,6 +18,7 @@ from backstay.host.control_plane import ETCD, Component, Supervisor
 from backstay.host.discovery import HostFiles
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.step_context import Result, Work
+from backstay.runtime import file_status
 
 _ORIGINAL = "etcd.yaml.before"
 _ORIGINAL_ENVIRONMENT = "etcd.env.before"
@@ -32,7 +33,7 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
     try:
         if component.supervisor is Supervisor.UNIT:
             _guard_unit(work, component.place, peer_urls)
-        elif (manifest := _parked_manifest(work.plan, component)).exists():
+        elif file_status.exists(manifest := _parked_manifest(work.plan, component)):
             with translated(manifest):
                 before = _keep_original(work, _ORIGINAL, manifest).decode()
                 rewrite(work.disk, manifest, guarded_manifest(before, work.plan.cluster_name, peer_urls).encode())
@@ -73,7 +74,7 @@ def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
 
 def has_log(plan: HostPlan) -> bool:
     """Whether the data of this host has a log. Without a log, etcd ignores the other files and founds a new cluster."""
-    return any((plan.log_directory or plan.data_directory / "member" / "wal").glob("*.wal"))
+    return any(file_status.glob(plan.log_directory or plan.data_directory / "member" / "wal", "*.wal"))
 
 
 def _guard_unit(work: Work[HostPlan], unit: str, peer_urls: tuple[str, ...]) -> None:
@@ -102,9 +103,9 @@ def _parked_manifest(plan: HostPlan, component: Component) -> Path:
 
 def _keep_original(work: Work[HostPlan], name: str, path: Path) -> bytes:
     """The content of `path`, empty if it does not exist. The first call saves this content beside the journal."""
-    before = path.read_bytes() if path.exists() else b""
+    before = path.read_bytes() if file_status.exists(path) else b""
     original = work.journal.path.with_name(name)
-    if not original.exists():
+    if not file_status.exists(original):
         write_durable(work.disk, original, before)
     return before
 
@@ -112,10 +113,10 @@ def _keep_original(work: Work[HostPlan], name: str, path: Path) -> bytes:
 def _put_back(work: Work[HostPlan], name: str, path: Path) -> None:
     """Give `path` the content that `_keep_original` has saved, if it has saved any."""
     original = work.journal.path.with_name(name)
-    if not original.exists():
+    if not file_status.exists(original):
         return
     before = original.read_bytes()
-    if not path.exists():
+    if not file_status.exists(path):
         if before and path.name == DROP_IN:  # the guard of an earlier recovery, which this one has replaced
             rewrite(work.disk, path, before)
     elif not before and path.name == DROP_IN:

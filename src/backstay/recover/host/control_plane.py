@@ -27,6 +27,7 @@ from backstay.recover.host.new_host import InstallingPlan
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.states import Event, State
 from backstay.recover.step_context import Result, Work
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, wait_until
 
@@ -73,7 +74,7 @@ def stop(work: Work[HostPlan]) -> Result:
     if work.plan.manifests is not None:
         _wait_settled(work, members)
     work.etcd.wait_unlocked(work.plan.data_directory)
-    return {"old": [str(swap.live) for swap in work.plan.renames if swap.live.exists()]}
+    return {"old": [str(swap.live) for swap in work.plan.renames if file_status.exists(swap.live)]}
 
 
 def stop_again(work: Work[HostPlan]) -> None:
@@ -169,7 +170,7 @@ def exchange(work: Work[HostPlan]) -> Result:
         _open_to_etcd(plan, work.disk)
     work.etcd.exchange_data(plan.data_directory, plan.exchanges)
     remove_empty(plan.data_target)
-    return {"kept": [str(swap.kept) for swap in plan.exchanges if swap.kept.exists()]}
+    return {"kept": [str(swap.kept) for swap in plan.exchanges if file_status.exists(swap.kept)]}
 
 
 def _open_to_etcd(plan: HostPlan, disk: Disk) -> None:
@@ -177,7 +178,7 @@ def _open_to_etcd(plan: HostPlan, disk: Disk) -> None:
     directory = plan.data_directory
     owner = plan.owner
     with translated(directory):
-        if not directory.exists():
+        if not file_status.exists(directory):
             make_parents(disk, directory)
             disk.make_directory(directory, owner.mode)
             disk.sync_directory(directory.parent)
@@ -198,11 +199,11 @@ def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bo
     if work.journal.result("exchange") is not None:
         return False
     stopped = work.journal.result("stop")
-    if stopped is None or not swap.is_done or swap.kept.exists():
+    if stopped is None or not swap.is_done or file_status.exists(swap.kept):
         return False
     if "old" in stopped:
         return str(swap.live) in stopped["old"]
-    return swap.live.exists() and not _is_of_new_member(
+    return file_status.exists(swap.live) and not _is_of_new_member(
         work, swap
     )  # up to 0.3.0, the journal did not list the old directories
 
@@ -219,7 +220,7 @@ def _is_of_new_member(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
     log = wal_directory_of(plan)
     if log.is_relative_to(swap.live):
         return end_of_log(log).owner.node_id == member
-    has_database = (plan.data_directory / "member/snap/db").exists()
+    has_database = file_status.exists(plan.data_directory / "member/snap/db")
     return not has_database or any(listed.id == member for listed in stored(plan.data_directory).members)
 
 
@@ -257,7 +258,7 @@ def give_to_owner(plan: HostPlan, data_target: Path, log_target: Path | None) ->
 
 def remove_empty(directory: Path) -> None:
     """Remove `directory` if it is empty."""
-    if directory.is_dir() and not directory.is_symlink() and not any(directory.iterdir()):
+    if file_status.is_dir(directory) and not file_status.is_symlink(directory) and not any(directory.iterdir()):
         directory.rmdir()
 
 

@@ -16,6 +16,7 @@ from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, microk8s
 from backstay.host.silent_mounts import is_below
+from backstay.runtime import file_status
 
 OPENSHIFT_MANIFEST = "etcd-pod.yaml"
 KUBEADM_MANIFEST = "etcd.yaml"
@@ -41,7 +42,7 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
     """
     if not discovery.is_standalone:
         _refuse_foreign(discovery)
-        if discovery.manifests.is_dir():
+        if file_status.is_dir(discovery.manifests):
             refuse_unwritable(discovery.manifests)
         _refuse_unreadable_manifests(discovery)
     own = [
@@ -58,7 +59,8 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
     with_data = [
         installation
         for installation in own
-        if installation.data_dir is not None and (installation.container or (installation.data_dir / "member").is_dir())
+        if installation.data_dir is not None
+        and (installation.container or file_status.is_dir(installation.data_dir / "member"))
     ]
     if len(with_data) > 1:
         raise errors.INSTALLATION_UNCLEAR.error(
@@ -144,7 +146,7 @@ def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> 
 def refuse_unwritable(directory: Path) -> None:
     """Raise `HOST_REFUSED` if this user may not write in `directory`, or in the nearest parent that exists."""
     existing = directory
-    while not existing.exists() and existing != existing.parent:
+    while not file_status.exists(existing) and existing != existing.parent:
         existing = existing.parent
     if not os.access(existing, os.W_OK | os.X_OK):
         raise errors.HOST_REFUSED.error(
@@ -247,7 +249,7 @@ def _refuse_foreign(discovery: EtcdHost) -> None:
             ),
         )
     openshift = discovery.manifests / OPENSHIFT_MANIFEST
-    if openshift.exists():
+    if file_status.exists(openshift):
         raise errors.LAYOUT_UNSUPPORTED.error(
             "on a host with OpenShift, backstay can only prepare a recovery",
             where=str(openshift),

@@ -25,6 +25,7 @@ from backstay.kube.encryption.readability import Readability, ValueGroup
 from backstay.kube.encryption.write_keys import Conflict, Fitted, fit_to_peers, fit_to_values, new_write_keys
 from backstay.recover.host.new_host import HostFile, InstallingPlan, copy_file
 from backstay.recover.host.plan import PlannedStep
+from backstay.runtime import file_status
 from backstay.sources.key_text import key_text
 from backstay.text.plural import counted
 from backstay.verdict.state import HERE
@@ -125,7 +126,7 @@ def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> Key
     is_staged = old.is_relative_to(staged.resolve())  # on a new host
     path = "/" + os.path.relpath(old, (staged if is_staged else files.root).resolve())
     new = HostFiles(staged).path(path)
-    if old.exists() and not is_staged:
+    if file_status.exists(old) and not is_staged:
         copy_file(old, new, disk)
     rewrite(disk, new, keys.text.encode(), mode=0o600)
     return replace(keys, path=path)

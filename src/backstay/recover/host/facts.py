@@ -53,6 +53,7 @@ from backstay.recover.host.eligibility import (
 from backstay.recover.host.intact_data import refuse_intact_data
 from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
 from backstay.recover.host.preflight import refuse_obstacles
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 
@@ -184,7 +185,7 @@ def gather_host(
 
 def _is_mount_point(directory: Path, mount: DiskSpace | None) -> bool:
     """Whether nothing can be renamed out of `directory`. That is also true of a subvolume of Btrfs, which has its own device."""
-    if not directory.exists():
+    if not file_status.exists(directory):
         return False
     is_mounted = mount is not None and mount.mount_point == str(directory)
     return is_mounted or directory.stat().st_dev != directory.parent.stat().st_dev

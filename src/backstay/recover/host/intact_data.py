@@ -19,6 +19,7 @@ from backstay.host.member.find import read_log_in_time
 from backstay.host.member.interface import Obstacle
 from backstay.host.silent_mounts import WITH_SERVER, Mount, is_below
 from backstay.recover.bootstrap.survivors import end_of_log
+from backstay.runtime import file_status
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
 from backstay.text.phrases import normalized, says
@@ -57,7 +58,7 @@ def unmounted_disk(host: Host, data_dir: Path, log_dir: Path | None) -> Path | N
 
 def has_operating_system(data_dir: Path) -> bool:
     """Whether the disk of a system is mounted in the place of etcd's. Device names can change at a boot."""
-    return all((data_dir / name).is_dir() for name in ("bin", "etc", "usr"))
+    return all(file_status.is_dir(data_dir / name) for name in ("bin", "etc", "usr"))
 
 
 def newer_log(data_dir: Path, log_dir: Path | None, silent_mounts: Sequence[Mount]) -> Path | None:
@@ -112,7 +113,7 @@ def _logs_near(data_dir: Path, used: Path, silent_mounts: Sequence[Mount]) -> li
     for parent in {data_dir, data_dir.parent, used.parent}:
         with contextlib.suppress(OSError):
             children = (child for child in parent.iterdir() if not is_below(child, silent_mounts))
-            folders.update(child for child in children if any(child.glob("*.wal")))
+            folders.update(child for child in children if any(file_status.glob(child, "*.wal")))
     return sorted(folders - {used})
 
 

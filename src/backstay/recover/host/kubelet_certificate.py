@@ -22,6 +22,7 @@ from backstay.durable import Disk, translated, write_durable
 from backstay.host.discovery import HostFiles
 from backstay.host.member.kubelet import KUBECONFIG, ClientCertificate, certificate_path, expired_certificate
 from backstay.repository.points.companions import Companion, CompanionFile
+from backstay.runtime import file_status
 
 _AUTHORITY = "/etc/kubernetes/pki/ca"
 _VALID = timedelta(days=30)
@@ -47,7 +48,7 @@ def can_renew(files: HostFiles, expired: ClientCertificate) -> bool:
     issuer = _read_issuer(files)
     if issuer is None or issuer.certificate.subject != expired.certificate.issuer:
         return False
-    return expired.path != KUBECONFIG and files.path(expired.path).is_symlink()
+    return expired.path != KUBECONFIG and file_status.is_symlink(files.path(expired.path))
 
 
 def renew(files: HostFiles, now: datetime, disk: Disk) -> None:
@@ -67,7 +68,7 @@ def renew(files: HostFiles, now: datetime, disk: Disk) -> None:
     file = link.with_name(_file_name(now))
     new_link = link.with_name(f".{link.name}.new")
     with translated(link):
-        if not file.exists():
+        if not file_status.exists(file):
             write_durable(disk, file, _issue(str(name.value), issuer, validity), mode=0o600)
         new_link.unlink(missing_ok=True)
         new_link.symlink_to(file.name)

@@ -32,6 +32,7 @@ from backstay.recover.host.kubelet_certificate import missing_certificate
 from backstay.recover.host.plan import HostPlan, PlannedStep
 from backstay.recover.host.relocation import Relocation, find_relocation, relocate
 from backstay.repository.points.companions import CompanionFile
+from backstay.runtime import file_status
 from backstay.text.plural import counted
 
 FILES = "files"
@@ -85,16 +86,20 @@ class FilesOfNewHost(HostFiles):
 
     def readable_path(self, host_path: str) -> Path:
         staged = self.staged.path(host_path)
-        if staged.is_symlink():
+        if file_status.is_symlink(staged):
             return self.readable_path(os.path.join(os.path.dirname(host_path), os.readlink(staged)))
-        return staged if staged.exists() else self.path(host_path)
+        return staged if file_status.exists(staged) else self.path(host_path)
 
     def names(self, host_path: str, pattern: str = "*") -> list[str]:
         return sorted({*super().names(host_path, pattern), *self.staged.names(host_path, pattern)})
 
     def to_install(self) -> tuple[HostFile, ...]:
         """The companions that the host does not have yet."""
-        staged_files = (path for path in self.staged.root.rglob("*") if path.is_symlink() or not path.is_dir())
+        staged_files = (
+            path
+            for path in file_status.glob(self.staged.root, "**/*")
+            if file_status.is_symlink(path) or not file_status.is_dir(path)
+        )
         pairs = ((path, self.path(self.staged.host_path(path))) for path in sorted(staged_files))
         return tuple(
             HostFile(self.host_path(target), os.path.lexists(target))
@@ -175,7 +180,9 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
                 "cannot report to it until you give this host that name and restart the kubelet"
             )
     if expired := [
-        files.staged.host_path(path) for path in sorted(files.staged.root.rglob("*")) if _has_expired(path, now)
+        files.staged.host_path(path)
+        for path in sorted(file_status.glob(files.staged.root, "**/*"))
+        if _has_expired(path, now)
     ]:
         yield (
             f"these certificates have expired: {', '.join(expired)}; when the recovery waits for etcd or the API server, run "
@@ -247,7 +254,7 @@ def copy_file(source: Path, target: Path, disk: Disk) -> None:
     with translated(target):
         status = source.lstat()
         target.unlink(missing_ok=True)
-        if source.is_symlink():
+        if file_status.is_symlink(source):
             os.symlink(os.readlink(source), target)
             disk.sync_directory(target.parent)
         else:
@@ -258,9 +265,9 @@ def copy_file(source: Path, target: Path, disk: Disk) -> None:
 
 
 def _is_same(one: Path, other: Path) -> bool:
-    if one.is_symlink() or other.is_symlink():
-        return one.is_symlink() and other.is_symlink() and os.readlink(one) == os.readlink(other)
-    return other.is_file() and one.read_bytes() == other.read_bytes()
+    if file_status.is_symlink(one) or file_status.is_symlink(other):
+        return file_status.is_symlink(one) and file_status.is_symlink(other) and os.readlink(one) == os.readlink(other)
+    return file_status.is_file(other) and one.read_bytes() == other.read_bytes()
 
 
 def _missing_addresses(host: Host, etcd: Installation) -> list[str]:
@@ -278,7 +285,7 @@ def _listen_addresses(etcd: Installation) -> Iterator[str]:
 
 
 def _has_expired(path: Path, now: datetime) -> bool:
-    if not fnmatchcase(str(path), "*/kubernetes/*.crt") or path.is_symlink():
+    if not fnmatchcase(str(path), "*/kubernetes/*.crt") or file_status.is_symlink(path):
         return False
     try:
         return x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc <= now

@@ -31,6 +31,7 @@ from backstay.host.member.find import Members, data_directories_of, read_log_in_
 from backstay.host.member.interface import Obstacle, obstacle_of
 from backstay.host.member.kubelet import Kubelet, runtime_obstacles
 from backstay.recover.host.new_host import obstacles as new_host_obstacles
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.text.values import size_text
 
@@ -208,7 +209,7 @@ def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     assert etcd.data_dir is not None
     data = etcd.data_dir.resolve()
     for path in (data / "member", data / "member" / "snap", data / "member" / "wal"):
-        disk = host.disk(path) if path.is_dir() else None
+        disk = host.disk(path) if file_status.is_dir(path) else None
         if disk is not None and disk.mount_point == str(path):
             yield Obstacle(
                 why=f"a file system with the old data is mounted at {path}, and would hide the restored data after a reboot",
@@ -251,7 +252,7 @@ def _certificate_obstacles(
     certificate_paths += [paths for paths in others if paths.certificate not in known]
     renew = (
         "renew the certificates: `kubeadm certs renew all`"
-        if discovery.manifests.is_dir() and not discovery.is_standalone
+        if file_status.is_dir(discovery.manifests) and not discovery.is_standalone
         else "get a new certificate from its certificate authority"
     )
     if discovery.k0s is not None:

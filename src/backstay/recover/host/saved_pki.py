@@ -30,6 +30,7 @@ from backstay.host.member.kubelet import Kubelet
 from backstay.recover import journal_lines
 from backstay.recover.host.pki_change import Files, PkiChange, change_to_saved
 from backstay.repository.points.companions import CompanionFile
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 
 _ENDINGS = (".crt", ".key", ".pem", ".pub", ".conf", ".kubeconfig")
@@ -60,7 +61,7 @@ class SavedPki:
     @property
     def has_begun(self) -> bool:
         """Whether files of the host may have been replaced."""
-        return self._change.is_dir() and not self._rolled_back.is_dir()
+        return file_status.is_dir(self._change) and not file_status.is_dir(self._rolled_back)
 
     def read(self) -> dict[str, bytes]:
         """The saved files."""
@@ -68,7 +69,7 @@ class SavedPki:
 
     def store(self, saved: Files) -> None:
         """Keep the `saved` files, unless an interrupted command has done so."""
-        if self._directory.exists():
+        if file_status.exists(self._directory):
             return
         with translated(self._directory):
             make_directories(self._disk, self._directory.parent, journal_lines.MODE)
@@ -78,9 +79,9 @@ class SavedPki:
 
     def install(self, clock: Clock) -> None:
         """Replace the files of the host, if keys are stored, and let its kubelet read them. May run again."""
-        if not self._directory.is_dir():
+        if not file_status.is_dir(self._directory):
             return
-        if not self._change.is_dir():
+        if not file_status.is_dir(self._change):
             after = _with_private_keys(self._host, change_on(self._host, self.read(), clock.now()).files)
             with translated(self._change), durable_directory(self._disk, self._change) as temporary:
                 self._write_tree(temporary / "before", {path: self._host.path(path).read_bytes() for path in after})
@@ -94,7 +95,7 @@ class SavedPki:
 
     def uninstall(self, clock: Clock) -> None:
         """Put the replaced files back. The control plane must be stopped if the change `has_begun`. May run again."""
-        if not self._directory.is_dir():
+        if not file_status.is_dir(self._directory):
             return
         if self.has_begun:
             before = _read_tree(self._change / "before")
@@ -109,7 +110,7 @@ class SavedPki:
 
     def is_awaited(self, now: datetime) -> bool:
         """Whether the recovered cluster still lacks these keys. It does not if somebody has given the host others since."""
-        if self._rolled_back.is_dir() or (self._directory / "done").exists():
+        if file_status.is_dir(self._rolled_back) or file_status.exists(self._directory / "done"):
             return False
         if self.has_begun:
             return True
@@ -132,7 +133,7 @@ class SavedPki:
 def awaited_pki(host: Host, disk: Disk, now: datetime) -> SavedPki | None:
     """The newest saved keys of this host, if the recovered cluster still lacks them."""
     for directory in journal_directories(host):
-        if (directory / "pki").is_dir() and not (directory / "pki/rolled-back").is_dir():
+        if file_status.is_dir(directory / "pki") and not file_status.is_dir(directory / "pki/rolled-back"):
             pki = SavedPki(host, directory, disk)
             return pki if pki.is_awaited(now) else None
     return None
@@ -155,7 +156,11 @@ def _present(host: Host, saved: Files) -> dict[str, bytes]:
     paths = set(saved)
     for directory in {posixpath.dirname(path) for path in saved}:
         with contextlib.suppress(OSError):
-            beside = (one for one in host.path(directory).iterdir() if one.suffix in _ENDINGS and not one.is_symlink())
+            beside = (
+                one
+                for one in host.path(directory).iterdir()
+                if one.suffix in _ENDINGS and not file_status.is_symlink(one)
+            )
             paths.update(posixpath.join(directory, one.name) for one in beside)
     return _read_files(host, paths)
 
@@ -165,7 +170,7 @@ def _read_files(host: Host, paths: Iterable[str]) -> dict[str, bytes]:
     files: dict[Path, str] = {}
     for path in sorted(paths):
         file = host.path(path)
-        if file.is_file() and file.stat().st_size <= _LARGEST_FILE:
+        if file_status.is_file(file) and file.stat().st_size <= _LARGEST_FILE:
             files.setdefault(file.resolve(), path)
     with translated(host.root):
         return {path: file.read_bytes() for file, path in files.items()}
@@ -173,7 +178,11 @@ def _read_files(host: Host, paths: Iterable[str]) -> dict[str, bytes]:
 
 def _read_tree(top: Path) -> dict[str, bytes]:
     with translated(top):
-        return {HostFiles(top).host_path(path): path.read_bytes() for path in sorted(top.rglob("*")) if path.is_file()}
+        return {
+            HostFiles(top).host_path(path): path.read_bytes()
+            for path in sorted(file_status.glob(top, "**/*"))
+            if file_status.is_file(path)
+        }
 
 
 def _digest_of_keys(host: Host, saved: Files) -> bytes:

@@ -14,6 +14,7 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
+from backstay.runtime import file_status
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot import roll_forward
@@ -46,7 +47,7 @@ class MemberFiles:
     @classmethod
     def of(cls, directory: Path, log: Path | None = None) -> MemberFiles:
         """The files in `directory`, which may also be a renamed `member`. `log` is for a log outside of it."""
-        is_member = not (directory / "member").is_dir() and (directory / "snap").is_dir()
+        is_member = not file_status.is_dir(directory / "member") and file_status.is_dir(directory / "snap")
         member = directory if is_member else directory / "member"
         return cls(directory, member, log or member / "wal")
 
@@ -79,7 +80,7 @@ class LocalSource:
     @property
     def files(self) -> MemberFiles | None:
         """The member whose log is read; None for a file alone. All entries are used, because no majority can confirm them."""
-        is_directory = self.log is not None or (self.path / "member").is_dir()
+        is_directory = self.log is not None or file_status.is_dir(self.path / "member")
         return self.rolled_with or (MemberFiles.of(self.path, self.log) if is_directory else None)
 
     def reads_log_of(self, files: MemberFiles | None) -> bool:

@@ -14,6 +14,7 @@ from backstay.host.silent_mounts import Mount, is_below
 from backstay.recover.bootstrap.old_cluster import stored_in
 from backstay.recover.log_end import last_write
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
+from backstay.runtime import file_status
 from backstay.verdict.source_options import SourceOptions
 
 _UNFINISHED = ("recover-", ".quarantine")
@@ -31,7 +32,7 @@ def find_directories(
 
     Those that are `taken` by other etcds, and those on `silent` mounts, are left out.
     """
-    if own.database.exists() or last_write(own) is not None:
+    if file_status.exists(own.database) or last_write(own) is not None:
         yield of_directory(own)
     nearby = (*_directories(own.directory.parent, silent), *_directories(own.directory, silent))
     for directory in dict.fromkeys((*nearby, *elsewhere)):
@@ -40,7 +41,7 @@ def find_directories(
         files = MemberFiles.of(directory, _log_of(directory, own))
         with contextlib.suppress(OSError):  # another user's directory
             # A directory that is locked belongs to another etcd of this host.
-            if files.database.parent.is_dir() and not is_locked(files.database):
+            if file_status.is_dir(files.database.parent) and not is_locked(files.database):
                 yield of_directory(files, "its recovery was rolled back" if _REJECTED in directory.name else "")
 
 
@@ -92,6 +93,6 @@ def _directories(parent: Path, silent: Sequence[Mount]) -> list[Path]:
         return []
     try:
         entries = (entry for entry in parent.iterdir() if not is_below(entry, silent))
-        return sorted(entry for entry in entries if entry.is_dir() and not entry.is_symlink())
+        return sorted(entry for entry in entries if file_status.is_dir(entry) and not file_status.is_symlink(entry))
     except OSError:
         return []

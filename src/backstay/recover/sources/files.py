@@ -26,6 +26,7 @@ from backstay.host.discovery.identity import is_from_other_etcd
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.plain_retention import Whose
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
+from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 from backstay.verdict.source_options import SourceOptions
 
@@ -106,7 +107,7 @@ def _of_found_file(file: backup_files.BackupFile, suspected: Collection[str], un
         id=file_digest(file.path.name, file.size, file.revision),
         revision=file.revision,
         problem=file.problem,
-        is_held=Path(f"{file.path}{HOLD_SUFFIX}").exists(),
+        is_held=file_status.exists(Path(f"{file.path}{HOLD_SUFFIX}")),
         is_suspected=file.path.name in suspected,
         is_before_gap=file.path.name in uncompared,
     )

@@ -21,6 +21,7 @@ from backstay.host.discovery.static_pod import read_api_server
 from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member
 from backstay.recover.sources.authority import AUTHORITY_FLAG, PUBLISHED, certificates_in
 from backstay.recover.sources.candidate import MemberFiles
+from backstay.runtime import file_status
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
@@ -44,7 +45,7 @@ class LocalMember:
         """Why `store` belongs to another cluster; "" if nothing shows that."""
         published = StoredSource(store).get(PUBLISHED) if self.authorities else None
         authority = published.value if published is not None else b""
-        return self.why_foreign_by(authority, members_of(store), is_directory=store.path.is_dir())
+        return self.why_foreign_by(authority, members_of(store), is_directory=file_status.is_dir(store.path))
 
     def why_foreign_by(self, authority: bytes, members: Sequence[Member], *, is_directory: bool = False) -> str:
         """Like `why_foreign`, for a store with these `members`, and with `authority` in the key `PUBLISHED`."""

@@ -17,11 +17,12 @@ from backstay.backups.companions.paths import has_encryption_keys
 from backstay.backups.plain.file_names import AGE, COMPANIONS, companions_name
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.kube.encryption.talos import as_encryption_configuration
+from backstay.runtime import file_status
 
 
 def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Iterator[str]:
     """The EncryptionConfigurations in the archives that one of `identities` decrypts, the newest first."""
-    for path in sorted(directory.glob(f"*{COMPANIONS}{AGE}"), reverse=True):
+    for path in sorted(file_status.glob(directory, f"*{COMPANIONS}{AGE}"), reverse=True):
         with suppress(OSError, tarfile.TarError, errors.BackstayError):  # another archive may have the same keys
             plain = next(filter(None, (identity.decrypt(path.read_bytes()) for identity in identities)), b"")
             with tarfile.open(fileobj=io.BytesIO(plain), mode="r:") as archive:
@@ -34,9 +35,9 @@ def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Ite
 def refuse_new_host(source: Path) -> None:
     """Raise `COMPANIONS_MISSING` with the name of the archive, if the backup or folder `source` has one."""
     found = (
-        source.glob(f"*{COMPANIONS}*")
-        if source.is_dir()
-        else source.parent.glob(companions_name(glob.escape(source.name), "*"))
+        file_status.glob(source, f"*{COMPANIONS}*")
+        if file_status.is_dir(source)
+        else file_status.glob(source.parent, companions_name(glob.escape(source.name), "*"))
     )
     if (archive := max(found, default=None)) is not None:
         raise errors.COMPANIONS_MISSING.error(

@@ -35,6 +35,7 @@ from backstay.host.control_plane import is_locked
 from backstay.recover.log_end import last_write, why_incomplete
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, NewDirectory, changed
 from backstay.recover.sources.unread_backup import UnreadBackup
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.snapshot import restore as snapshot_restore
@@ -301,9 +302,9 @@ class Reader(Closing):
 
     def _may_continue(self, own: MemberFiles, backup: Fingerprint) -> bool:
         """Whether the member may have writes that follow `backup`. The plan and the report then compare the two."""
-        if last_write(own) is None and not own.database.exists():
+        if last_write(own) is None and not file_status.exists(own.database):
             return False
-        if not own.database.is_file() or own.database.stat().st_size > NEW_DATABASE_BYTES:
+        if not file_status.is_file(own.database) or own.database.stat().st_size > NEW_DATABASE_BYTES:
             return True
         present = next((self.attempt(directory) for directory in self.candidates if directory.files == own), None)
         if not isinstance(present, Reading) or present.is_partial or not present.state.fingerprint.is_empty:
@@ -502,5 +503,5 @@ def _is_enough_for_a_plan(state: Fingerprint) -> bool:
 
 
 def _begins_with_the_cluster(log: Path) -> bool:
-    names = (parse_segment_name(path.name) for path in log.glob("*.wal"))
+    names = (parse_segment_name(path.name) for path in file_status.glob(log, "*.wal"))
     return any(name is not None and name.first_index == 0 for name in names)

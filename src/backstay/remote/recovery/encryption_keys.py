@@ -19,6 +19,7 @@ from backstay.remote.lock import DIRECTORY
 from backstay.remote.recovery.journal import current_journal
 from backstay.remote.recovery.request import Request, this_host
 from backstay.remote.session import Session
+from backstay.runtime import file_status
 
 
 def read_keys(session: Session, request: Request) -> HostKeys | None:
@@ -74,4 +75,8 @@ def _rollback_file(session: Session) -> RollbackKeyFile:
 
 def _stored(directory: Path) -> list[HostFile]:
     staged = HostFiles(directory / FILES)
-    return [HostFile(staged.host_path(path), replaces=True) for path in staged.root.rglob("*") if path.is_file()]
+    return [
+        HostFile(staged.host_path(path), replaces=True)
+        for path in file_status.glob(staged.root, "**/*")
+        if file_status.is_file(path)
+    ]

@@ -23,6 +23,7 @@ from backstay.remote.lock import DIRECTORY
 from backstay.remote.recovery.api_servers import find_api_components
 from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedHost
 from backstay.remote.session import Session
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.text.typed_json import from_json, to_json
 from backstay.verdict.state import Unfinished
@@ -122,7 +123,7 @@ def store_plan(session: Session, plan: ClusterPlan, own: PlannedHost) -> None:
     """Begin this host's journal of `plan`, unless that exists."""
     session.keep_log("recover")
     host, directory = session.host, session.host.path(DIRECTORY) / plan.id
-    if (directory / journal_lines.NAME).exists():
+    if file_status.exists(directory / journal_lines.NAME):
         return
     after = max((path.parent.name for path in journal_lines.paths(host.path(host_journals.DIRECTORY))), default="")
     components = find_api_components(host, discover(host.root)) if own.action is Action.RESTART_API_SERVER else ()

@@ -40,6 +40,7 @@ from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
 from backstay.repository.record.entries import Entry
 from backstay.resolve.recovery.backup import RecoveryBackup, back_up_recovered, record_recovery
+from backstay.runtime import file_status
 from backstay.text.typed_json import from_json
 from backstay.verdict.membership import name_of
 
@@ -205,7 +206,10 @@ def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
     this_host(session, request).recovery.rollback_all(plans)
     _api_server_host(session).start()
     return tuple(
-        str(exchange.rejected) for own in plans for exchange in own.plan.exchanges if exchange.rejected.exists()
+        str(exchange.rejected)
+        for own in plans
+        for exchange in own.plan.exchanges
+        if file_status.exists(exchange.rejected)
     )
 
 

@@ -23,6 +23,7 @@ from backstay.remote.statefulset.pod_control import POLL_SECONDS
 from backstay.remote.statefulset.start_script import login_notices
 from backstay.remote.statefulset.volume import UPLOADS, append_to_upload
 from backstay.repository.record.entries import Entry
+from backstay.runtime import file_status
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import retry
 from backstay.snapshot.opened import source_error
@@ -43,7 +44,7 @@ class StatefulSetDriver(Driver):
     def provide(self, source: SourceOptions) -> SourceOptions:
         """Send a file of this machine to the first Job. To roll it forward, each log may be the best."""
         file = Path(source.text).resolve()
-        if not file.is_file():
+        if not file_status.is_file(file):
             return source
         names = self._hosts.names if source.rolls_forward else self._hosts.names[:1]
         path = self._upload(file, names)
@@ -67,7 +68,7 @@ class StatefulSetDriver(Driver):
         plan = super().plan_to_resume()
         refuse_interference(self._volumes, plan, is_paused=True)
         _, was_uploaded, file = (plan.source.options.text if plan.source else "").partition(UPLOADS)
-        if was_uploaded and Path(file).is_file():  # the copy has ended with the earlier Job
+        if was_uploaded and file_status.is_file(Path(file)):  # the copy has ended with the earlier Job
             self._upload(Path(file), self._doing(Action.BOOTSTRAP))
         return plan
 

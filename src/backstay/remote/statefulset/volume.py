@@ -23,6 +23,7 @@ from backstay.recover.peers import accepts, waits_for_quorum
 from backstay.remote.session import Session
 from backstay.remote.statefulset.lifetime import hold_open
 from backstay.resolve.recovery.configured_backups import find_configured_backups
+from backstay.runtime import file_status
 from backstay.runtime.wait import wait_until
 from backstay.text.typed_json import to_json
 
@@ -101,7 +102,7 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
 def append_to_upload(session: Session, name: str, piece: bytes, modified: float) -> str:
     """Receive the next piece of the administrator's file `name`. Returns its path here."""
     path = session.host.path(f"{UPLOADS}/{name}")
-    if not path.exists():
+    if not file_status.exists(path):
         session.watch().begin(f"receiving {name}", None)
     with translated(path):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

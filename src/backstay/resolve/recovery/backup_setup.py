@@ -23,6 +23,7 @@ from backstay.resolve.key_files import is_lasting
 from backstay.resolve.kits import KIT_FILE, kit_file_name, readable_kits
 from backstay.resolve.recovery.configured_backups import host_configuration
 from backstay.resolve.repositories import Access
+from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.runtime.workers import ThreadedWorkers, outcome
 
@@ -76,7 +77,7 @@ def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True)
     for name in lost:
         has_model = bool(commands)  # `init` takes over the keys of a repository that this host writes to
         identity = options("--new-identity", [] if has_model else [keys / "operator.key"])
-        same_kit = options("--root-key", [kit for kit in kits.values() if kit.is_file()][:1])
+        same_kit = options("--root-key", [kit for kit in kits.values() if file_status.is_file(kit)][:1])
         kit = keys / kit_file_name(name)
         commands.append(suggest(OWN, "backstay init {} --recovery-kit {}{}{}", name, kit, identity, same_kit))
     if not as_service:
@@ -120,4 +121,4 @@ def _kit(repository: str, identities: Sequence[Path]) -> Path:
     replacements = [kit.path for kit in readable_kits(identities) if kit.keys.is_replacement]
     beside = [path.parent / name for path in identities for name in (KIT_FILE, usual)]
     candidates = (*replacements, *beside, *kits)
-    return next((path.absolute() for path in candidates if path.is_file()), usual)
+    return next((path.absolute() for path in candidates if file_status.is_file(path)), usual)

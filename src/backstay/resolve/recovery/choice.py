@@ -67,6 +67,7 @@ from backstay.repository.points.selection import LATEST
 from backstay.resolve.recovery.own_backups import former_members, remembered_members
 from backstay.resolve.recovery.sources import Found, RecoverySources
 from backstay.resolve.sources import Sources
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.sources.live import LiveSource
@@ -440,4 +441,4 @@ def _beside(facts: HostFacts) -> Path:
 
 
 def _existing(directory: Path) -> Path:
-    return next(path for path in (directory, *directory.parents) if path.is_dir())
+    return next(path for path in (directory, *directory.parents) if file_status.is_dir(path))

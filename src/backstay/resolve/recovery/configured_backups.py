@@ -18,6 +18,7 @@ from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repository_names import configuration_file
+from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 
 
@@ -112,7 +113,7 @@ def _has_repository(entry: RepositoryEntry, silent_mounts: Sequence[Mount]) -> b
     if directory is None or is_below(directory, silent_mounts):
         return True
     try:
-        return (directory / DESCRIPTION).exists()
+        return file_status.exists(directory / DESCRIPTION)
     except PermissionError:
         return True
 
@@ -128,4 +129,4 @@ def config_of_host(given: str, environment: Mapping[str, str], host: Host) -> st
     """The value of --config. Without one, the file of `host` counts also if its root is not `/`."""
     if given or environment.get(VARIABLE) or configuration_file("", environment, Path()) is not None:
         return given
-    return str(file) if (file := host.path(SYSTEM_CONFIGURATION)).is_file() else ""
+    return str(file) if file_status.is_file(file := host.path(SYSTEM_CONFIGURATION)) else ""

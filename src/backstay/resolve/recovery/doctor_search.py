@@ -41,6 +41,7 @@ from backstay.resolve.recovery.configured_backups import (
 from backstay.resolve.recovery.login import configured_connection, with_configured_login
 from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
 from backstay.resolve.repositories import Access
+from backstay.runtime import file_status
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
 
@@ -85,7 +86,7 @@ def search_for(
     if data_dir is not None and not (discovery.is_selected and (selects or discovery.selector)):
         if selects:
             raise errors.INSTALLATION_UNCLEAR.error(f"`{data_dir}` is not a data directory of an etcd on this host")
-        if data_dir.name == "member" and not (_existing(data_dir) / "member").exists():
+        if data_dir.name == "member" and not file_status.exists(_existing(data_dir) / "member"):
             data_dir = data_dir.parent
         beside = find_configured_backups((), environment, host)
         return Search(data_dir=_existing(data_dir), repositories=beside.repositories)
@@ -163,7 +164,7 @@ def _examined(
 
 
 def _existing(path: Path) -> Path:
-    if not path.exists():
+    if not file_status.exists(path):
         raise errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=str(path))
     return path
 

@@ -56,6 +56,7 @@ from backstay.resolve.recovery.configured_backups import find_configured_backups
 from backstay.resolve.recovery.login import with_configured_login
 from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
 from backstay.resolve.sources import Sources
+from backstay.runtime import file_status
 from backstay.runtime.wait import poll, wait_until
 from backstay.telemetry import Reporter
 from backstay.verdict.description import names_of
@@ -167,7 +168,7 @@ class RecoveryHost:
     def wait_for_kubectl(self) -> str:
         """After a recovery: why kubectl does not work on this host; empty if it does, or if the host has no API server."""
         host, clock = self.tools.host, self.tools.clock
-        if not host.path(ADMIN_CONF).exists() or not self.has_api_server():
+        if not file_status.exists(host.path(ADMIN_CONF)) or not self.has_api_server():
             return ""
         self.tools.progress.begin("trying the API server as kubectl does", None)
         why = why_kubectl_fails(host, clock, BALANCER_SECONDS)

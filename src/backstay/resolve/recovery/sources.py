@@ -67,6 +67,7 @@ from backstay.resolve.repositories import (
 )
 from backstay.resolve.repository_names import Named, configured_cluster
 from backstay.resolve.sources import Sources, find_repository, refuse_point
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.snapshot.opened import Unpacking
@@ -167,7 +168,11 @@ class RecoverySources(Closing):
         configured = {_plain(place.named.entry.location) for place in places} if isinstance(places, list) else set()
         for location in sorted({_plain(backups[-1].location) for backups in self.own_backups} - configured):
             candidates += self._at_remembered(location, folders, is_configured=bool(configured))
-        if found.server is not None and found.server.snapshots is not None and found.server.snapshots.exists():
+        if (
+            found.server is not None
+            and found.server.snapshots is not None
+            and file_status.exists(found.server.snapshots)
+        ):
             folders.append(found.server.snapshots)
         self._progress.begin("looking for snapshot files", None)
         self._plain_folders += [folder for folder in folders if self._why_silent(folder) is None]
@@ -214,8 +219,8 @@ class RecoverySources(Closing):
     def _at_remembered(self, location: str, folders: list[Path], *, is_configured: bool) -> list[Candidate]:
         """The backups at a location that backstay.toml does not name. A directory with plain files is added to `folders`."""
         folder = Path(location)
-        if folder.is_absolute() and self._why_silent(folder) is None and folder.is_dir():
-            if not (folder / DESCRIPTION).exists():
+        if folder.is_absolute() and self._why_silent(folder) is None and file_status.is_dir(folder):
+            if not file_status.exists(folder / DESCRIPTION):
                 folders.append(folder)
             elif isinstance(listed := caught(partial(self._listed_at, location)), list):
                 return listed
@@ -429,7 +434,7 @@ class RecoverySources(Closing):
         local = LocalSource(path, skip_hash_check, self.unpacking.log_of(path))
         self._plain_folders.append(path.parent)
         whole = snapshot_files.of_file(local, changed(path))
-        if local.files is not None or (path / "snap").is_dir():
+        if local.files is not None or file_status.is_dir(path / "snap"):
             whole = of_directory(MemberFiles.of(path.resolve(), local.log))
             if (
                 not sources.at or sources.at.isdecimal()

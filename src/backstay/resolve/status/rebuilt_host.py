@@ -13,6 +13,7 @@ from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
 from backstay.errors.suggest import in_a_row
 from backstay.resolve.repositories import Access
+from backstay.runtime import file_status
 
 _JOURNALS = "var/lib/backstay/recover"
 
@@ -30,7 +31,7 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
     if rebuilt is None or (newest is not None and newest > rebuilt + interval):
         return []
     has_keys = has_all_keys(cluster, access)
-    if has_keys and (access.root / UNITS / f"{deployment_name(cluster.name)}.timer").exists():
+    if has_keys and file_status.exists(access.root / UNITS / f"{deployment_name(cluster.name)}.timer"):
         return []
     *admit, deploy = setup_commands(cluster, access)
     lacking, commands = ("timer", [deploy]) if has_keys else ("signing key", [*admit, deploy])

@@ -18,6 +18,7 @@ from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repositories import Access
 from backstay.resolve.status.plain import read_plain_status
 from backstay.resolve.status.repository import read_status, unconfigured_copy
+from backstay.runtime import file_status
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import outcome
 from backstay.telemetry import SilentReporter
@@ -47,9 +48,9 @@ def _read(folder: Path, cluster: str, access: Access, host: Host) -> list[Cluste
     if is_below(folder, host.silent_mounts()):
         raise errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
     statuses = []
-    if (folder / DESCRIPTION).exists():
+    if file_status.exists(folder / DESCRIPTION):
         statuses = read_status(str(folder), cluster, access, SilentReporter()).clusters
-    elif folder.is_dir():
+    elif file_status.is_dir(folder):
         statuses = read_plain_status(str(folder), cluster, access)
     if not statuses:
         raise errors.SOURCE_NOT_FOUND.error("this host has saved backups there, but they are gone")

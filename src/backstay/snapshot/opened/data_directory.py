@@ -26,6 +26,7 @@ from backstay.formats.bbolt import Database
 from backstay.formats.raft import EntryType, LogEntry
 from backstay.formats.requests import Message, decode_request
 from backstay.formats.wal import Log, Segment
+from backstay.runtime import file_status
 from backstay.snapshot.opened.mapped_files import MappedFile, source_error
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT, OpenedStore
 from backstay.store import request_errors
@@ -142,13 +143,13 @@ def _member_of(path: Path) -> Path | None:
         raise source_error(problem, path) from problem
     if "member" in names:
         return path / "member"
-    if "db" in names and path.name == "snap" and (path.absolute().parent / "wal").is_dir():
+    if "db" in names and path.name == "snap" and file_status.is_dir(path.absolute().parent / "wal"):
         return path.absolute().parent
     return path if {"snap", "wal"} <= names else None
 
 
 def _map(opened: contextlib.ExitStack, path: Path, *, missing_ok: bool = False) -> MappedFile | None:
-    if missing_ok and not path.exists():
+    if missing_ok and not file_status.exists(path):
         return None
     file = MappedFile(path, refuse_in_use=True)
     opened.callback(file.close)

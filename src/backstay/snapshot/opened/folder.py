@@ -13,6 +13,7 @@ from typing import BinaryIO, NamedTuple, cast
 from backstay import errors
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository import object_names
+from backstay.runtime import file_status
 from backstay.snapshot.opened.file_type import (
     ARCHIVES,
     ENCRYPTED,
@@ -61,8 +62,8 @@ def glance(path: Path) -> Glance:
 
 def is_repository(folder: Path) -> bool:
     """Whether `folder` is a repository, or what is left of one. Raises `OSError`."""
-    has_backups = all((folder / prefix).is_dir() for prefix in (object_names.MANIFESTS, object_names.RUNS))
-    return has_backups or (folder / object_names.DESCRIPTION).is_file()
+    has_backups = all(file_status.is_dir(folder / prefix) for prefix in (object_names.MANIFESTS, object_names.RUNS))
+    return has_backups or file_status.is_file(folder / object_names.DESCRIPTION)
 
 
 def snapshot_of(folder: Path) -> Path:
@@ -77,9 +78,9 @@ def snapshot_of(folder: Path) -> Path:
     for path in sorted(folder.iterdir()):
         if path.name.startswith("."):
             continue
-        if path.is_dir():
+        if file_status.is_dir(path):
             folders.append(path)
-        elif path.is_file() and not is_unfinished(path.name):
+        elif file_status.is_file(path) and not is_unfinished(path.name):
             seen = glance(path)
             if seen.is_snapshot or (seen.is_snapshot is None and seen.packed):
                 found.append(path)

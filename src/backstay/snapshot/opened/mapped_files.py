@@ -19,7 +19,7 @@ from backstay import errors
 from backstay.durable import scratch_place
 from backstay.durable.hints import step_for
 from backstay.formats.bbolt import Buffer
-from backstay.runtime import native
+from backstay.runtime import file_status, native
 from backstay.runtime.memory import is_in_memory
 from backstay.snapshot.opened.change_detection import settled, unchanged
 from backstay.snapshot.opened.downloads import shown
@@ -181,7 +181,7 @@ def trailer_of(file: Buffer) -> bytes | None:
 
 def refuse_living(path: Path) -> None:
     """Raise `DIRECTORY_IN_USE` for the database of a running etcd, because its writes would look like damage."""
-    if path.is_file():
+    if file_status.is_file(path):
         MappedFile(path, refuse_in_use=True).close()
 
 

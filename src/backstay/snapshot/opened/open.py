@@ -17,6 +17,7 @@ from backstay import errors
 from backstay.errors import FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import open_database
+from backstay.runtime import file_status
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import HEAD_BYTES, described, is_increment, packing
 from backstay.snapshot.opened.folder import snapshot_of
@@ -34,7 +35,7 @@ def open_store(
     `SOURCE_UNKNOWN` for a folder with no snapshot or more than one.
     """
     adopt_log = unpacking is not None and unpacking.adopt_log
-    if not path.is_dir():
+    if not file_status.is_dir(path):
         if adopt_log and lacks_its_log(path):
             raise errors.USAGE.error(
                 f"--adopt-log needs the write-ahead log, but `{path}` is only the database",
@@ -63,7 +64,11 @@ def open_store(
 def lacks_its_log(path: Path) -> bool:
     """Whether `path` is the database inside a data directory, so that opening it alone would ignore newer entries in the log."""
     absolute = path.absolute()
-    return absolute.is_file() and absolute.parent.name == "snap" and (absolute.parents[1] / "wal").is_dir()
+    return (
+        file_status.is_file(absolute)
+        and absolute.parent.name == "snap"
+        and file_status.is_dir(absolute.parents[1] / "wal")
+    )
 
 
 def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking | None = None) -> OpenedStore:

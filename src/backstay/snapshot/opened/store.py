@@ -18,6 +18,7 @@ from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Bucket, Database
 from backstay.formats.hashkv import RecordPage, Span
 from backstay.formats.mvcc import Record
+from backstay.runtime import file_status
 from backstay.runtime.closeable import Closing
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, trailer_of
@@ -235,7 +236,7 @@ class OpenedStore(Closing):
 
     def describe(self) -> str:
         """One line for messages, with the kind, the path and the size."""
-        if self.path.is_dir():
+        if file_status.is_dir(self.path):
             tail = f"; records only in its log: {self.tail.record_count}" if self.tail is not None else ""
             return f"data directory {self.path} (database {size_text(self.file_size)}{tail})"
         kind = "snapshot" if self.trailer is not None else "database file"

@@ -44,7 +44,7 @@ def snapshot_pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
 
 def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
     for member in archive.infolist():
-        if member.is_dir():
+        if zipfile.ZipInfo.is_dir(member):
             continue
         if member.flag_bits & _ENCRYPTED:
             raise errors.DECRYPTION_FAILED.error(

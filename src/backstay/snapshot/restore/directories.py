@@ -24,6 +24,7 @@ from backstay.durable import (
 )
 from backstay.errors import BackstayError
 from backstay.errors.suggest import advice
+from backstay.runtime import file_status
 from backstay.snapshot.restore.plan import Target
 from backstay.snapshot.restore.wal import LOG_NAME
 
@@ -56,7 +57,7 @@ def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) ->
 
 def is_volume(path: Path) -> bool:
     """Whether `path` is the root of a volume that contains nothing except `lost+found` and temporary files."""
-    if not path.is_dir() or path.is_symlink():
+    if not file_status.is_dir(path) or file_status.is_symlink(path):
         return False
     names = {child.name for child in path.iterdir() if not is_temporary(Path(child.name))}
     return names <= _OF_FILE_SYSTEMS and (bool(names) or path.is_mount())

@@ -20,6 +20,7 @@ from backstay.formats import schema
 from backstay.formats.hashkv import RecordPage, user_key
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, OBJECT_PREFIXES
 from backstay.formats.membership import Member
+from backstay.runtime import file_status
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.hash import BackgroundDigest
@@ -87,7 +88,7 @@ def open_source(
     """
     store = open_store(path, wal_directory=wal_directory, unpacking=unpacking)
     try:
-        if store.trailer is None and not skip_hash_check and not store.path.is_dir():
+        if store.trailer is None and not skip_hash_check and not file_status.is_dir(store.path):
             raise _missing_trailer(store.path, store.database.missing_bytes)
     except BaseException:
         store.close()
@@ -121,7 +122,7 @@ def data_directory_of(path: Path) -> Path | None:
     whole = path.absolute()
     if whole.name != "db" or whole.parent.name != "snap" or whole.parent.parent.name != "member":
         return None
-    return whole.parents[2] if (whole.parents[1] / "wal").is_dir() else None
+    return whole.parents[2] if file_status.is_dir(whole.parents[1] / "wal") else None
 
 
 class PendingDigest(Protocol):
@@ -165,7 +166,7 @@ def examine(
 
     With a `digest`, this function assumes that the SHA-256 is correct, and the caller must check it later with `digest.require`.
     """
-    is_directory = store.path.is_dir()
+    is_directory = file_status.is_dir(store.path)
     with_trailer = not skip_hash_check and digest is None
     inspection = inspect(store, with_trailer=with_trailer, with_hash=False, progress=progress)
     if inspection.trailer is Trailer.WRONG:

@@ -17,6 +17,7 @@ from backstay.durable.nameless_file import DrillDisk
 from backstay.formats import raft_snapshot
 from backstay.formats.membership import Member
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
+from backstay.runtime import file_status
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.database import FILE_MODE, RestoreResult, convert_database, copy_database, write_database
 from backstay.snapshot.restore.directories import DIRECTORY_MODE, appearing, fill_both, refuse_occupied_targets
@@ -132,7 +133,7 @@ class _Filling:
             missing = [
                 parent
                 for parent in (wal_dir, *wal_dir.parents)
-                if parent.is_relative_to(directory) and not parent.exists()
+                if parent.is_relative_to(directory) and not file_status.exists(parent)
             ]
             for ancestor in reversed(missing):
                 self._make(ancestor)

@@ -12,6 +12,7 @@ from backstay.formats import raft_snapshot, wal
 from backstay.formats.bbolt import Buffer
 from backstay.formats.bbolt.damaged_file import open_remains
 from backstay.formats.wal.stretches import Stretch, Stretches
+from backstay.runtime import file_status
 from backstay.runtime.closeable import Closing
 from backstay.snapshot.opened import MappedFile, source_error
 from backstay.snapshot.opened.data_directory import is_data_directory, member_directory, segment_paths
@@ -55,7 +56,7 @@ class MemberLog(Closing):
     @cached_property
     def highest_index(self) -> int:
         """The newest entry of which the member's files show that it existed. The log may have lost it."""
-        names = (raft_snapshot.parse_name(file.name) for file in (self._member / "snap").glob("*.snap"))
+        names = (raft_snapshot.parse_name(file.name) for file in file_status.glob(self._member / "snap", "*.snap"))
         applied = self.remains.consistent_index if self.remains is not None else 0
         return max(self.stretches.highest_index, applied, *(name.index for name in names if name is not None))
 
@@ -79,11 +80,11 @@ def open_log(
     """
     progress = progress or SilentProgress()
     # A log on a disk of its own may be all that is left.
-    is_lost = wal_directory is not None and not (path.is_dir() and is_data_directory(path))
+    is_lost = wal_directory is not None and not (file_status.is_dir(path) and is_data_directory(path))
     member = path / "member" if is_lost else member_directory(path)
     with ExitStack() as opened:
         database: Buffer = b""
-        if (member / "snap" / "db").exists():
+        if file_status.exists(member / "snap" / "db"):
             file = MappedFile(member / "snap" / "db", refuse_in_use=refuse_in_use)
             opened.callback(_close_witness, file)
             database = file.buffer

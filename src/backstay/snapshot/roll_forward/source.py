@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.runtime import file_status
 from backstay.snapshot.opened import OpenedStore, Unpacking
 from backstay.snapshot.opened.data_directory import is_data_directory
 from backstay.snapshot.restore import SourceFacts, examine, open_source
@@ -40,7 +41,7 @@ def open_rolled_source(
 
     Raises `USAGE` if `path` is a data directory, and the errors of `open_source`, `examine`, `open_log` and `open_rolled`.
     """
-    if path.is_dir() and is_data_directory(path):
+    if file_status.is_dir(path) and is_data_directory(path):
         raise errors.USAGE.error(
             f"--roll-forward needs a backup, but `{path}` is a data directory",
             where="--roll-forward",

@@ -18,6 +18,7 @@ from backstay.formats.bbolt import Buffer, Database
 from backstay.formats.bbolt.damaged_file import open_remains
 from backstay.formats.wal import Segment
 from backstay.formats.wal.damaged_log import LogRemains
+from backstay.runtime import file_status
 from backstay.snapshot.opened import TRAILER_SIZE, MappedFile, Unpacking
 from backstay.snapshot.opened.data_directory import empty_database, is_data_directory, map_segments, member_directory
 from backstay.snapshot.opened.downloads import shown
@@ -50,7 +51,7 @@ class DamagedStore:
 def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
     """Open `path`. Raises `SOURCE_NOT_FOUND`, `SOURCE_UNREADABLE`, `DIRECTORY_IN_USE`, the errors of unpacking, `NoSnapshot`."""
     with ExitStack() as opened:
-        if path.is_dir() and is_data_directory(path):
+        if file_status.is_dir(path) and is_data_directory(path):
             yield _directory(opened, path, unpacking)
             return
         file = MappedFile(path, refuse_in_use=True)
@@ -93,7 +94,7 @@ def _directory(opened: ExitStack, path: Path, unpacking: Unpacking) -> DamagedSt
     member = member_directory(path)
     database_path, notes = member / "snap" / "db", list[str]()
     database, size, files = empty_database(), 0, list[MappedFile]()
-    if database_path.exists():
+    if file_status.exists(database_path):
         file = MappedFile(database_path, refuse_in_use=True)
         opened.callback(file.close)
         size = file.size

@@ -14,6 +14,7 @@ from backstay.durable import free_bytes as free_bytes_of
 from backstay.durable import missing_directory, require_room
 from backstay.durable.free_space import FreeBytes
 from backstay.errors import BackstayError
+from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log, open_file
@@ -58,7 +59,7 @@ def check_target(
         refuse_other_files(path)
     elif os.path.lexists(path):
         raise errors.TARGET_EXISTS.error(f"`{path}` exists", where=str(path), next_step=if_taken)
-    if not directory.is_dir():
+    if not file_status.is_dir(directory):
         raise missing_directory(path)
     if not os.access(directory, os.W_OK | os.X_OK):
         raise errors.TARGET_UNWRITABLE.error(
@@ -91,7 +92,7 @@ def refuse_other_files(path: Path) -> None:
             head = file.read(HEAD_BYTES)
     except OSError:
         head = b"?"
-    if path.is_symlink() or not path.is_file() or (head and not is_database(head)):
+    if file_status.is_symlink(path) or not file_status.is_file(path) or (head and not is_database(head)):
         raise errors.TARGET_EXISTS.error(
             f"backstay does not replace `{path}`, because it is a link, or not a plain snapshot",
             where=str(path),

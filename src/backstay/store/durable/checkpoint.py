@@ -38,6 +38,7 @@ from backstay.formats.membership import ConfState
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
 from backstay.formats.wal import SegmentName, SnapshotRecord
+from backstay.runtime import file_status
 from backstay.runtime.child_processes import python_command, python_environment
 from backstay.store.base import Base
 from backstay.store.durable.base_extension import Addition, plan_addition
@@ -185,7 +186,7 @@ def _shorten_log(store: DurableStore, plan: CheckpointPlan, snap: Path) -> None:
     if plan.index <= FOUNDING_ENTRY:
         return  # a snapshot record at this entry is the sign of a restore, whose log lacks keys (`wal.follows_a_restore`)
     name = RaftSnapshotName(plan.term, plan.index)
-    if not (snap / str(name)).exists():
+    if not file_status.exists(snap / str(name)):
         content = RaftSnapshot(plan.term, plan.index, plan.conf_state, raft_snapshot.encode_v2_store(plan.v2_store))
         write_durable(store.disk, snap / str(name), raft_snapshot.encode_file(content), mode=_SNAP_MODE)
     # Do this even if the file exists: an earlier process may have been killed between the two steps.
@@ -238,7 +239,7 @@ def _unique_path(snap: Path, name: str) -> Path:
 
 def _remove_left_over(snap: Path, name: str) -> None:
     """Delete the files of builds that were killed."""
-    for path in snap.glob(f"{name}*"):
+    for path in file_status.glob(snap, f"{name}*"):
         path.unlink(missing_ok=True)
 
 

@@ -20,6 +20,7 @@ from backstay.formats.data_directory import DATABASE, DIRECTORY_MODE, FILE_MODE,
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.raft import ConfChange, ConfChangeType, EntryType, HardState, LogEntry
 from backstay.formats.wal import LogEncoder, SnapshotRecord
+from backstay.runtime import file_status
 from backstay.store.durable.disk import StoreDisk
 from backstay.text.values import ClusterId
 
@@ -51,7 +52,9 @@ class Founder:
 def found_store(directory: Path, founder: Founder, disk: StoreDisk) -> None:
     """Make `directory` a data directory; it must not contain `member` yet. Raises the errors of `durable_directory`."""
     with translated(directory):
-        for missing in reversed([ancestor for ancestor in (directory, *directory.parents) if not ancestor.exists()]):
+        for missing in reversed(
+            [ancestor for ancestor in (directory, *directory.parents) if not file_status.exists(ancestor)]
+        ):
             disk.make_directory(missing, DIRECTORY_MODE)  # etcd also creates missing parent directories
             disk.sync_directory(missing.parent)
         with durable_directory(disk, directory / MEMBER, mode=DIRECTORY_MODE) as temporary:

@@ -33,6 +33,7 @@ from backstay.formats.encryption_metadata import name_of
 from backstay.formats.raft import EntryType, HardState
 from backstay.formats.record_scan import stored_compact_revision
 from backstay.formats.wal import SEGMENT_SIZE, Log, Metadata, parse_segment_name
+from backstay.runtime import file_status
 from backstay.store.base import Base
 from backstay.store.durable.create import Founder, empty_buckets, found_store, write_database
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
@@ -125,9 +126,9 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
     with contextlib.ExitStack() as opened, translated(directory):
         locks = DirectoryLocks()
         opened.callback(locks.close)
-        if directory.is_dir():
+        if file_status.is_dir(directory):
             locks.take(directory)
-        if not (directory / MEMBER).exists():
+        if not file_status.exists(directory / MEMBER):
             found_store(directory, options.founder, disk)
             locks.release(directory)
             locks.take(directory)
@@ -162,14 +163,14 @@ def check_store(directory: Path, options: StoreOptions | None = None) -> None:
     _refuse_file(directory)
     options = options or StoreOptions()
     with contextlib.ExitStack() as opened, translated(directory):
-        if not directory.exists() or MEMBER not in os.listdir(directory):
+        if not file_status.exists(directory) or MEMBER not in os.listdir(directory):
             return
         locks = DirectoryLocks()
         opened.callback(locks.close)
         locks.take(directory)
         _refuse_lost_log(directory)
         path = directory / MEMBER / SNAP / DATABASE
-        if not path.exists():
+        if not file_status.exists(path):
             _refuse_lost_database(directory / MEMBER)
             return
         _lock_files(locks, path, directory / MEMBER / WAL)
@@ -270,11 +271,13 @@ def _errors_name(path: Path) -> Iterator[None]:
 
 def _refuse_lost_log(directory: Path) -> None:
     wal_dir = directory / MEMBER / WAL
-    if not wal_dir.is_dir() or not any(parse_segment_name(path.name) for path in wal_dir.iterdir()):
+    if not file_status.is_dir(wal_dir) or not any(parse_segment_name(path.name) for path in wal_dir.iterdir()):
         raise errors.LOG_INVALID.error(
             f"the write-ahead log of `{directory}` is missing",
             where=str(wal_dir),
-            why="the directory contains no .wal files" if wal_dir.is_dir() else "the directory does not exist",
+            why="the directory contains no .wal files"
+            if file_status.is_dir(wal_dir)
+            else "the directory does not exist",
             next_step=advice(
                 "copy the .wal files back if you still have them, "
                 "or restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`"
@@ -285,14 +288,14 @@ def _refuse_lost_log(directory: Path) -> None:
 def _rebuild_missing_database(member: Path, disk: StoreDisk) -> None:
     """Create an empty database if the log contains every entry since the first. etcd does the same."""
     path = member / SNAP / DATABASE
-    if not path.exists():
+    if not file_status.exists(path):
         _refuse_lost_database(member)
         write_database(path, empty_buckets(), disk)
 
 
 def _refuse_lost_database(member: Path) -> None:
     path = member / SNAP / DATABASE
-    if not (member / WAL / FIRST_SEGMENT).exists() or read_segments(member / WAL, 0).usable_snapshots[1:]:
+    if not file_status.exists(member / WAL / FIRST_SEGMENT) or read_segments(member / WAL, 0).usable_snapshots[1:]:
         raise errors.DIRECTORY_INCONSISTENT.error(
             f"the database of `{member.parent}` is missing",
             where=str(path),

@@ -21,6 +21,7 @@ from backstay.cluster.local.up import UpTools
 from backstay.durable import LocalDisk
 from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.downloads import shown
 
@@ -81,7 +82,11 @@ def command(
     cluster_dir = cluster_directory(directory, name)
     settings = ask_password(connection)
     user, password = settings.user or "", (settings.password or "") if settings.user else ""
-    program = _program(etcd, environment) if etcd is not None or not (cluster_dir / "cluster.json").exists() else None
+    program = (
+        _program(etcd, environment)
+        if etcd is not None or not file_status.exists(cluster_dir / "cluster.json")
+        else None
+    )
     options = UpOptions(cluster_dir, program, name, members, source, True if tls else None, user, password, unpacking)
     progress = call.reporting.watch()
     try:

@@ -14,6 +14,7 @@ from click.shell_completion import CompletionItem
 
 from backstay.cli import invocation
 from backstay.cli.commands.completion.command_line import Line, read_line
+from backstay.runtime import file_status
 
 _SECONDS = 2.0
 _WORDS = ("latest", "yesterday", "today")
@@ -90,7 +91,9 @@ def _paths(incomplete: str) -> list[str]:
     hidden = incomplete.startswith(".")
     found = sorted(path for path in Path().iterdir() if path.name.startswith(incomplete))
     return [
-        f"{path.name}/" if path.is_dir() else path.name for path in found if hidden or not path.name.startswith(".")
+        f"{path.name}/" if file_status.is_dir(path) else path.name
+        for path in found
+        if hidden or not path.name.startswith(".")
     ]
 
 
@@ -142,7 +145,7 @@ def _backups(line: Line) -> list[str]:
     from backstay.telemetry import SilentReporter
 
     known = _repositories(line)
-    source = next(word for word in line.words if word in known or (Path(word) / "backstay.json").is_file())
+    source = next(word for word in line.words if word in known or file_status.is_file(Path(word) / "backstay.json"))
     named = look_up(source, "", line.environment, Path())
     location = source if named is None else named.entry.location
     if parse_location(location).scheme != "file":

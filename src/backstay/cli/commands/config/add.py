@@ -27,6 +27,7 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.storage_credentials import SOURCE, access_to_side
 from backstay.resolve.timer_credentials import TimerCredentials, access_to_new_location
+from backstay.runtime import file_status
 from backstay.text.encoding import decode_text
 from backstay.text.plural import enumerated
 
@@ -86,7 +87,7 @@ def command(
     model = existing.model
     text = _extended_text(file, chosen.name, name, location, model.identity)
     kit = directory / kit_file_name(name)
-    if kit.exists():
+    if file_status.exists(kit):
         raise errors.TARGET_EXISTS.error(
             f"the key file `{kit}` exists, and this command does not overwrite keys",
             next_step="specify another name with `--to NAME=REPO`, or another directory with --keys",

@@ -21,6 +21,7 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import catalogue
 from backstay.errors.suggest import OWN, suggest
 from backstay.policy.effect import burst_warning
+from backstay.runtime import file_status
 from backstay.text.plural import counted
 
 
@@ -42,7 +43,7 @@ def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     If the key file that a repository names as `identity` is on this host, the command checks that it fits the repository.
     It contacts nothing else. The exit status is 2 if there are mistakes, and 3 if --test-alert could not send its message.
     """
-    if Path(file or config).is_dir() and (file or config):
+    if file_status.is_dir(Path(file or config)) and (file or config):
         if test_alert:
             raise errors.USAGE.error("--test-alert needs one file, not a directory", where=file or config)
         readings = {path: _checked(path, call) for path in chosen_files(file or config)}

@@ -46,7 +46,7 @@ from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
 from backstay.resolve.timer_credentials import TimerCredentials
-from backstay.runtime import machine, native
+from backstay.runtime import file_status, machine, native
 from backstay.text.time_zones import local_zone_name
 
 PLACES = ("near", "far")
@@ -186,7 +186,7 @@ def command(
     settings = replace(settings, changes=changes, keeps_changes=not (archive or no_archive))
     settings = _with_host_settings(settings, alert, metrics_dir, call.environment)
     setup = _plan(call, file, settings, kept, connection.password)
-    if file.exists():
+    if file_status.exists(file):
         _confirm_repetition(call, setup, recipients)
         return
     _refuse_existing_keys(kept)
@@ -215,12 +215,12 @@ class _Setup:
 
 
 def _check_file(file: Path, places: Sequence[str]) -> None:
-    if not places and (file.is_dir() or ("/" in str(file) and not file.suffix)):
+    if not places and (file_status.is_dir(file) or ("/" in str(file) and not file.suffix)):
         raise errors.USAGE.error(
             f"`{file}` looks like the location of a repository, but the command expects the path of a configuration file here",
             next_step=f"specify where backups go with `{fragment('--to {}', file)}`",
         )
-    if file.exists() and not (places and file.is_file()):
+    if file_status.exists(file) and not (places and file_status.is_file(file)):
         raise _exists_error(file)
 
 
@@ -256,7 +256,7 @@ def _plan(call: Call, file: Path, settings: ClusterSettings, keys: Keys, passwor
     settings, lacking = _with_companions(settings, host_root(call.environment))
     of_earlier_release = text_of(replace(settings, keeps_changes=False))
     text = text_of(settings)
-    if file.exists() and file.read_bytes() == of_earlier_release.encode():
+    if file_status.exists(file) and file.read_bytes() == of_earlier_release.encode():
         text = of_earlier_release
     configuration = read(text.encode()).require(str(file))
     cluster = configuration.clusters[settings.cluster]
@@ -288,7 +288,7 @@ def _confirm_repetition(call: Call, setup: _Setup, recipients: Sequence[tuple[st
 
 def _refuse_existing_keys(keys: Keys) -> None:
     for path in (keys.operator, *keys.recovery.values()):
-        if path.exists():
+        if file_status.exists(path):
             raise errors.TARGET_EXISTS.error(
                 f"the key file `{path}` exists, and this command does not overwrite keys",
                 where=str(path),
@@ -451,7 +451,7 @@ def tell_shared_disk(repositories: Mapping[str, str], root: Path, reporting: Rep
     shared = [
         str(path)
         for path in directories
-        if root.exists() and path.exists() and path.stat().st_dev == root.stat().st_dev
+        if file_status.exists(root) and file_status.exists(path) and path.stat().st_dev == root.stat().st_dev
     ]
     if shared:
         reporting.note(

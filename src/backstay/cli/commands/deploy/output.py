@@ -9,6 +9,7 @@ import click
 
 from backstay import errors
 from backstay.durable import LocalDisk, write_durable
+from backstay.runtime import file_status
 
 _FILE_MODE = 0o644
 
@@ -18,7 +19,7 @@ def deliver(documents: Mapping[str, str], directory: Path | None, separator: str
     if directory is None:
         return separator.join(text.removesuffix("\n") for text in documents.values())
     for name in documents:
-        if (directory / name).exists():
+        if file_status.exists(directory / name):
             raise errors.TARGET_EXISTS.error(f"`{directory / name}` exists", where=str(directory / name))
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in documents.items():

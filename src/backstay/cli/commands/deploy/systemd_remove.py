@@ -17,6 +17,7 @@ from backstay.host import systemd
 from backstay.recover import journal
 from backstay.recover.journal_lines import DIRECTORY
 from backstay.resolve.clusters import host_root
+from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_STATE
 
 _WITH_SECRETS = ("recover", "repair", "hosts", "snapshots")
@@ -41,10 +42,10 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
 
     repositories = list(clusters[deployment.cluster].places.values())
     variables = (root / f"etc/backstay/{deployment.name}{role}.env" for role in ("", "-archive", "-maintain"))
-    credentials = [str(file) for file in variables if file.exists()]
+    credentials = [str(file) for file in variables if file_status.exists(file)]
     old_data = _old_data(root, call)
     folders = (StateDirectory(state).kube_restore, *(root / SYSTEM_STATE.lstrip("/") / name for name in _WITH_SECRETS))
-    plain = [str(folder) for folder in folders if any(entry.name != "lock" for entry in folder.glob("*"))]
+    plain = [str(folder) for folder in folders if any(entry.name != "lock" for entry in file_status.glob(folder, "*"))]
     kept = [
         ("Backups", f"{', '.join(repositories)}; keep operator.key and the recovery kits as long as you keep these"),
         ("Settings", str(config)),
@@ -87,7 +88,7 @@ def _metrics_files(deployment: Deployment, units: Path) -> list[str]:
     directories = {str(deployment.metrics or ""), installed_options(deployment.cluster, units).metrics_dir}
     names = [metrics_name(deployment.cluster, is_maintainer=is_maintainer) for is_maintainer in (False, True)]
     files = (Path(directory, name) for directory in directories if directory for name in names)
-    return sorted(str(file) for file in files if file.exists())
+    return sorted(str(file) for file in files if file_status.exists(file))
 
 
 def _old_data(root: Path, call: Call) -> list[str]:
@@ -98,4 +99,6 @@ def _old_data(root: Path, call: Call) -> list[str]:
         call.reporting.warn(f"cannot tell which old data directories stay: {problem}")
         return []
     exchanges = (exchange for recovery in recoveries for exchange in recovery.plan.exchanges)
-    return [str(path) for exchange in exchanges for path in (exchange.kept, exchange.rejected) if path.exists()]
+    return [
+        str(path) for exchange in exchanges for path in (exchange.kept, exchange.rejected) if file_status.exists(path)
+    ]

@@ -18,6 +18,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.errors import ExitStatus
 from backstay.resolve.kube_settings import KubeSettings
+from backstay.runtime import file_status
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects
@@ -119,7 +120,7 @@ def _remedy(
     present = kube.configuration()
     made = encryption_remedy(resources, provider, now, secrets.token_bytes, present=present)
     refuse_lost_keys(objects, read_configuration(made.configuration, str(file)))
-    if file.exists():
+    if file_status.exists(file):
         raise errors.TARGET_EXISTS.error(
             f"`{file}` already exists", where="--remedy", next_step="give --remedy the name of a new file"
         )

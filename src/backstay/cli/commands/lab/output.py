@@ -21,6 +21,7 @@ from backstay.lab.lifecycle import Practice
 from backstay.lab.state.attempt import Attempt, now
 from backstay.lab.state.directories import LabDirectory, labs_directory
 from backstay.lab.state.progress import Progress
+from backstay.runtime import file_status
 from backstay.telemetry import SilentProgress
 from backstay.text.plural import counted, plural
 
@@ -173,7 +174,7 @@ def last_change(host: Path) -> str:
     """A sentence about the file that was changed last, to remind the learner after a pause; empty if there is no file."""
     newest, found = 0.0, ""
     for part in ("etc", "opt", "notes", "backup", "cronjob"):
-        for path in (host / part).rglob("*"):
-            if path.is_file() and not path.is_symlink() and path.stat().st_mtime > newest:
+        for path in file_status.glob(host / part, "**/*"):
+            if file_status.is_file(path) and not file_status.is_symlink(path) and path.stat().st_mtime > newest:
                 newest, found = path.stat().st_mtime, str(path.relative_to(host))
     return f"{found} was last changed at {moment(newest)}." if found else ""

@@ -45,6 +45,7 @@ from backstay.repository.repository import Repository
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
 from backstay.resolve.restore_job import choose_state, copy_snapshot, restore_state, without_skip_hash_check
+from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
@@ -221,7 +222,7 @@ def _from_file(call: RepositoryCall, target: str, options: DataDirOptions | None
     """Restore a snapshot file, or the file of a folder that `at` and `cluster` choose."""
     unpacking = call.access.unpacking()
     source = Path(call.location)
-    if source.is_dir():
+    if file_status.is_dir(source):
         source = Path(chosen_snapshot(call.location, unpacking, call.reporting, at=at, cluster=cluster))
     with without_skip_hash_check(source):
         if options is None:

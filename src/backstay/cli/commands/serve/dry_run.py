@@ -10,6 +10,7 @@ from backstay.backups.deploy.systemd import quoted
 from backstay.cli.options.shared import Format
 from backstay.cli.output.result import show
 from backstay.formats.data_directory import MEMBER
+from backstay.runtime import file_status
 from backstay.server.settings import AutoCompaction, CompactionMode, Resolved
 from backstay.text.values import size_text
 
@@ -25,7 +26,7 @@ def show_plan(resolved: Resolved, source: str | None, output: Format) -> None:
 def planned(resolved: Resolved, source: str | None) -> dict[str, Any]:
     """The plan for JSON and YAML; keys are stable."""
     settings = resolved.settings
-    there = (settings.data_directory / MEMBER).exists()
+    there = file_status.exists(settings.data_directory / MEMBER)
     return {
         "source": source,
         "data_directory": str(settings.data_directory) if source is None else None,

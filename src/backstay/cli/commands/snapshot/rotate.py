@@ -35,6 +35,7 @@ from backstay.resolve.destinations import opened_plain_destination
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.recovery.configured_backups import configured_key_loss
 from backstay.resolve.repositories import Access
+from backstay.runtime import file_status
 from backstay.snapshot.save.majority import MEMBER_OUTVOTED, from_majority
 from backstay.snapshot.save.member_choice import running_source
 from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
@@ -144,7 +145,7 @@ def command(
         local = [
             destination.directory
             for destination in destinations
-            if destination.directory is not None and destination.directory.is_dir()
+            if destination.directory is not None and file_status.is_dir(destination.directory)
         ]
         options = replace(
             options,

@@ -15,6 +15,7 @@ from backstay.lab.cluster.restore_check import why_no_etcd, why_not_state_of
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.definition import Fact, once
 from backstay.lab.labs.certificates.state import EXPIRED
+from backstay.runtime import file_status
 
 _LEFT = timedelta(days=30)
 
@@ -29,7 +30,7 @@ def answer(scene: Scene, word: str) -> str:
 def old_authority(scene: Scene) -> str:
     """The authority is still the one that everyone trusts."""
     path = AUTHORITY.certificate_in(scene.path(PKI))
-    if not path.exists() or path.read_text() != scene.truth["authority"]:
+    if not file_status.exists(path) or path.read_text() != scene.truth["authority"]:
         return "there is a new authority in etcd/ca.crt: clients that trust the old one are locked out"
     return ""
 

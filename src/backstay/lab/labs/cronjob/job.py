@@ -21,6 +21,7 @@ import yaml
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.isolation import process_marks
 from backstay.lab.shell import FOREIGN, sandbox_variables
+from backstay.runtime import file_status
 
 MANIFEST, LOG, REQUEST = "cronjob/cronjob.yaml", "cronjob/jobs.log", "job-request"
 RUN_SECONDS = 60.0
@@ -52,7 +53,7 @@ def run_job(scene: Scene, *, port: int | None = None, backup: Path | None = None
                 for inside, host_path in host_paths.items()
             }
         host_paths["/scripts"] = str(scripts)
-        for path in scene.path("cronjob").glob("*.sh"):
+        for path in file_status.glob(scene.path("cronjob"), "*.sh"):
             text = _mapped(path.read_text(errors="replace"), host_paths, container)
             if port is not None:
                 text = text.replace(f":{scene.settings.ports['client']}", f":{port}")

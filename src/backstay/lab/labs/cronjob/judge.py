@@ -18,6 +18,7 @@ from backstay.lab.labs.cronjob.job import LOG, run_job
 from backstay.lab.labs.cronjob.schedule import NONE_LEFT
 from backstay.lab.labs.cronjob.state import MARKER
 from backstay.lab.store_files import problem_of, value_in
+from backstay.runtime import file_status
 
 _OLD_SECONDS = 40 * 86_400
 _PATIENCE_SECONDS = 6.0
@@ -34,12 +35,12 @@ def answer(scene: Scene, word: str) -> str:
 @once
 def why_not_saved(scene: Scene) -> str:
     """Why no run has saved a complete backup of today; "" if one has."""
-    newest = sorted(scene.path("backup").glob("*.db"), key=lambda path: path.stat().st_mtime, reverse=True)
+    newest = sorted(file_status.glob(scene.path("backup"), "*.db"), key=lambda path: path.stat().st_mtime, reverse=True)
     for path in newest:
         if value_in(path, MARKER) is not None and not problem_of(path):
             return _status_file(path.with_name(f"{path.name}.json"))
-    last = scene.path(LOG).read_text().splitlines()[-1] if scene.path(LOG).exists() else ""
-    script = "".join(path.read_text(errors="replace") for path in scene.path("cronjob").glob("*.sh"))
+    last = scene.path(LOG).read_text().splitlines()[-1] if file_status.exists(scene.path(LOG)) else ""
+    script = "".join(path.read_text(errors="replace") for path in file_status.glob(scene.path("cronjob"), "*.sh"))
     if "Failed" in last:
         return f"the last run failed, which is better than before: {last.partition('exit status')[2].strip()}"
     if "| tee" in script:
@@ -49,7 +50,7 @@ def why_not_saved(scene: Scene) -> str:
 
 def _status_file(path: Path) -> str:
     """Why the status file beside the backup is not JSON; "" if it is, or if there is none."""
-    if not path.exists():
+    if not file_status.exists(path):
         return ""
     try:
         json.loads(path.read_text(errors="replace"))
@@ -65,14 +66,14 @@ def fails_loudly(scene: Scene) -> str:
     with tempfile.TemporaryDirectory(prefix="trial-", dir=scene.place.behind) as directory:
         trial = Path(directory)
         for path in scene.path("backup").iterdir():
-            if path.is_file():
+            if file_status.is_file(path):
                 shutil.copy2(path, trial)
         old = trial / "etcd-backup-20200101-000000.db"
-        shutil.copy(next(iter(trial.glob("*.db"))), old)
+        shutil.copy(next(iter(file_status.glob(trial, "*.db"))), old)
         os.utime(old, (time.time() - _OLD_SECONDS,) * 2)
-        before = {path.name for path in trial.glob("*.db")}
+        before = {path.name for path in file_status.glob(trial, "*.db")}
         run = run_job(scene, port=scene.settings.ports["dead"], backup=trial, seconds=_PATIENCE_SECONDS)
-        gone = before - {path.name for path in trial.glob("*.db")}
+        gone = before - {path.name for path in file_status.glob(trial, "*.db")}
     if gone:
         return "while etcd was dead the job removed old backups: clean up only after a good save"
     return (
@@ -84,7 +85,7 @@ def fails_loudly(scene: Scene) -> str:
 
 def one_was_left(scene: Scene) -> str:
     """There was a good backup at every moment."""
-    if not (mark := scene.place.behind / NONE_LEFT).exists():
+    if not file_status.exists(mark := scene.place.behind / NONE_LEFT):
         return ""
     return (
         f"at {mark.read_text()} no good backup was left: the old ones were removed before a new one existed. `lab reset`, "

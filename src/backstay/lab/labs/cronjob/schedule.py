@@ -16,6 +16,7 @@ from backstay.lab.labs.cronjob.job import REQUEST, note, run_job
 from backstay.lab.state.attempt import now, read_attempt
 from backstay.lab.state.directories import LabDirectory
 from backstay.lab.store_files import problem_of
+from backstay.runtime import file_status
 
 FIRST_SECONDS, EVERY_SECONDS = 300.0, 60.0
 NONE_LEFT = "none-left"
@@ -32,7 +33,7 @@ def main(directory: str) -> int:
         time.sleep(0.2)
         attempt = read_attempt(lab_dir)
         request = lab_dir.behind / REQUEST
-        if request.exists():
+        if file_status.exists(request):
             name = request.read_text().strip() or "manual"
             request.unlink()
         elif attempt is None or attempt.seconds(now()) < FIRST_SECONDS or time.monotonic() - last < EVERY_SECONDS:
@@ -41,7 +42,7 @@ def main(directory: str) -> int:
             name, last = f"etcd-backup-{int(now()) // 60}", time.monotonic()
         note(scene, name, run_job(scene))
         (lab_dir.behind / "jobs-done").write_text(name)
-        if not any(not problem_of(path) for path in scene.path("backup").glob("*.db")):
+        if not any(not problem_of(path) for path in file_status.glob(scene.path("backup"), "*.db")):
             (lab_dir.behind / NONE_LEFT).write_text(time.strftime("%H:%M"))
 
 

@@ -12,6 +12,7 @@ from backstay.lab.cluster.scene import Scene
 from backstay.lab.definition import Fact, Unsolvable, once
 from backstay.lab.labs.exam.state import MARKER
 from backstay.lab.store_files import is_untouched, problem_of, value_in
+from backstay.runtime import file_status
 
 SAVED, PREVIOUS = "opt/snapshot.db", "opt/previous.db"
 WANTED, OLD = "var/lib/etcd-restore", "var/lib/etcd"
@@ -29,7 +30,7 @@ def answer(scene: Scene, word: str) -> str:
 def saved(scene: Scene) -> str:
     """The snapshot is complete, and from today."""
     path = scene.path(SAVED)
-    if not path.exists():
+    if not file_status.exists(path):
         return _elsewhere(scene, path)
     if problem := problem_of(path):
         return f"{SAVED} is not a complete snapshot: {problem}"
@@ -40,7 +41,7 @@ def saved(scene: Scene) -> str:
 
 def _elsewhere(scene: Scene, path: Path) -> str:
     partial = path.with_name(f"{path.name}.part")
-    if partial.exists():
+    if file_status.exists(partial):
         return "the save was started but did not finish: etcd requires a client certificate; etcdctl only reports a deadline"
     return f"{SAVED} does not exist yet: `etcdctl snapshot save`, with endpoint and the three certificate files"
 
@@ -48,7 +49,7 @@ def _elsewhere(scene: Scene, path: Path) -> str:
 @once
 def why_not_on_it(scene: Scene) -> str:
     """Why etcd does not use the new directory; "" if it does."""
-    if not scene.path(PREVIOUS).exists():
+    if not file_status.exists(scene.path(PREVIOUS)):
         raise Unsolvable(f"{PREVIOUS} is gone")
     return why_not_on(scene, WANTED)
 

@@ -11,6 +11,7 @@ from backstay.lab.cluster.scene import Scene
 from backstay.lab.definition import Fact, Unsolvable, once
 from backstay.lab.labs.friday.state import BACKUP, DISK, DUMP, ORDERS, free_share, has_disk, head_of
 from backstay.lab.store_files import problem_of
+from backstay.runtime import file_status
 
 _WANTED_SHARE = 0.1
 
@@ -27,7 +28,7 @@ def answer(scene: Scene, word: str) -> str:
 
 def has_room(scene: Scene) -> str:
     """The disk under etcd has free space again."""
-    if scene.path(DUMP).exists() and scene.path(DUMP).stat().st_size:
+    if file_status.exists(scene.path(DUMP)) and scene.path(DUMP).stat().st_size:
         return f"{DUMP} still takes the space, and nobody needs it"
     if has_disk(scene) and free_share(scene.path(DISK)) < _WANTED_SHARE:
         return f"{free_share(scene.path(DISK)):.0%} of the disk is free: what else is in {DISK}? Perhaps an incomplete restore"
@@ -37,10 +38,10 @@ def has_room(scene: Scene) -> str:
 @once
 def why_not_served(scene: Scene) -> str:
     """Why etcd does not serve all orders of 18:00; "" if it does."""
-    if not scene.path(BACKUP).exists():
+    if not file_status.exists(scene.path(BACKUP)):
         raise Unsolvable(f"{BACKUP} is gone")
     if scene.running("etcd") is None:
-        if (scene.path(DATA) / "member").is_dir() and not (scene.path(DATA) / "member/wal").is_dir():
+        if file_status.is_dir(scene.path(DATA) / "member") and not file_status.is_dir(scene.path(DATA) / "member/wal"):
             return "etcd does not run, and now its log is gone too: restore the backup of 18:00"
         return why_no_etcd(scene)
     if why := why_no_answer(scene):
@@ -59,8 +60,8 @@ def is_saved_again(scene: Scene) -> str:
     if why_not_served(scene) or container is None:
         return "repair the cluster first"
     newer = [
-        path for path in scene.host.rglob("*.db")
-        if path.is_file() and path != scene.path(BACKUP) and path.stat().st_mtime > container.created
+        path for path in file_status.glob(scene.host, "**/*.db")
+        if file_status.is_file(path) and path != scene.path(BACKUP) and path.stat().st_mtime > container.created
         and not path.is_relative_to(scene.path(DISK))
     ]  # fmt: skip
     if not newer:
@@ -71,8 +72,8 @@ def is_saved_again(scene: Scene) -> str:
 
 def damage_is_kept(scene: Scene) -> str:
     """The damaged directory still exists under some name."""
-    for path in scene.host.rglob("snap/db"):
-        if path.is_file() and head_of(path) == scene.truth["damaged"]:
+    for path in file_status.glob(scene.host, "**/snap/db"):
+        if file_status.is_file(path) and head_of(path) == scene.truth["damaged"]:
             return ""
     return "the damaged directory is gone: keep it, under any name, until the new one is proven"
 

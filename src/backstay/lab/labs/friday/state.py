@@ -17,6 +17,7 @@ from backstay.lab.cluster.launcher import wait_for
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import ETCD
 from backstay.lab.isolation import process_marks
+from backstay.runtime import file_status
 
 DISK_MEBIBYTES = 512
 DISK, DUMP = "var/lib", "var/lib/crash-dump.core"
@@ -44,7 +45,7 @@ def harm(scene: Scene) -> None:
     disk = scene.path(DISK)
     if has_disk(scene):
         if scene.settings.engine == ETCD:  # etcd reserves its next log segment in the background
-            wait_for(lambda: any(scene.path(DATA).glob("member/wal/*.tmp")), _RESERVED_SECONDS)
+            wait_for(lambda: any(file_status.glob(scene.path(DATA), "member/wal/*.tmp")), _RESERVED_SECONDS)
         with scene.path(DUMP).open("wb") as dump:
             os.posix_fallocate(dump.fileno(), 0, _free(disk) - _LEFT_BYTES)
     else:

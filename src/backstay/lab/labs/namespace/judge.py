@@ -14,6 +14,7 @@ from backstay.kube.values import KubernetesObject
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.definition import Fact, Unsolvable
 from backstay.lab.labs.namespace.state import BACKUP, NEWER
+from backstay.runtime import file_status
 from backstay.sources import open_direct
 from backstay.sources.live import LiveSource
 
@@ -33,7 +34,7 @@ def answer(scene: Scene, word: str) -> str:
 
 def is_back(scene: Scene) -> str:
     """People's objects are as they were on Monday."""
-    if not scene.path(BACKUP).exists():
+    if not file_status.exists(scene.path(BACKUP)):
         raise Unsolvable(f"{BACKUP} is gone")
     if scene.values is None:
         return f"etcd does not answer: {scene.error}"

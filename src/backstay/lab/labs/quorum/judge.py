@@ -9,6 +9,7 @@ from backstay.errors import BackstayError
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.definition import Fact, once
 from backstay.lab.labs.quorum.state import NUMBERS, ORDERS, PREFIX, client_port, hosts
+from backstay.runtime import file_status
 
 _END = PREFIX[:-1] + b"0"
 
@@ -71,13 +72,13 @@ def agree(scene: Scene) -> str:
 
 def old_is_kept(scene: Scene) -> str:
     """The survivor's directory, or a copy of it, still exists under some name."""
-    if any(path.stat().st_ino == scene.truth["survivor"] for path in scene.place.host.glob("**/member")):
+    if any(path.stat().st_ino == scene.truth["survivor"] for path in file_status.glob(scene.place.host, "**/member")):
         return ""
-    if sum(1 for _ in scene.place.host.glob("etcd-1/**/member/snap/db")) > 1 or list(
-        scene.place.host.glob("*/member/snap/db")
+    if sum(1 for _ in file_status.glob(scene.place.host, "etcd-1/**/member/snap/db")) > 1 or list(
+        file_status.glob(scene.place.host, "*/member/snap/db")
     ):
         return ""
-    if len(list(scene.place.host.glob("**/member/snap/db"))) > len(NUMBERS):
+    if len(list(file_status.glob(scene.place.host, "**/member/snap/db"))) > len(NUMBERS):
         return ""
     return "the survivor's old directory is gone: keep it until the new cluster is proven"
 

@@ -13,6 +13,7 @@ from backstay.lab.cluster.supervisor import OPEN_DOOR
 from backstay.lab.definition import Fact, Unsolvable, once
 from backstay.lab.labs.ransom.state import BINDING, ORDERS
 from backstay.lab.store_files import value_in
+from backstay.runtime import file_status
 
 
 def answer(scene: Scene, word: str) -> str:
@@ -29,7 +30,7 @@ def answer(scene: Scene, word: str) -> str:
 @once
 def why_not_back(scene: Scene) -> str:
     """Why etcd does not serve the state of 02:00; "" if it does."""
-    if not scene.path(scene.truth["night"]).exists():
+    if not file_status.exists(scene.path(scene.truth["night"])):
         raise Unsolvable(f"{scene.truth['night']} is gone")
     if scene.running("etcd") is None:
         return why_no_etcd(scene)
@@ -62,7 +63,7 @@ def door_was_closed(scene: Scene) -> str:
     container = scene.running("etcd")
     notes = scene.place.behind / OPEN_DOOR
     begun = container.created if container is not None else 0.0
-    times = [float(line) for line in notes.read_text().split()] if notes.exists() else []
+    times = [float(line) for line in notes.read_text().split()] if file_status.exists(notes) else []
     seconds = sum(at >= begun for at in times)
     if seconds:
         return (
@@ -77,10 +78,12 @@ def evidence_kept(scene: Scene) -> str:
     known = scene.truth["files"]
     for name, digest in known.items():
         path = scene.path(name)
-        if not path.is_file() or hashlib.sha256(path.read_bytes()).hexdigest() != digest:
+        if not file_status.is_file(path) or hashlib.sha256(path.read_bytes()).hexdigest() != digest:
             return f"{name} is not as it was found: it is evidence. `lab reset` brings it back"
-    for path in (file for file in scene.host.rglob("*.db") if str(file.relative_to(scene.host)) not in known):
-        if path.is_file() and value_in(path, BINDING) is not None:
+    for path in (
+        file for file in file_status.glob(scene.host, "**/*.db") if str(file.relative_to(scene.host)) not in known
+    ):
+        if file_status.is_file(path) and value_in(path, BINDING) is not None:
             return f"the intruder's binding is in a new backup: {path.relative_to(scene.host)}"
     return ""
 

@@ -11,6 +11,7 @@ from backstay.lab.cluster.control_plane import config_map
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.state.directories import remove
 from backstay.lab.store_files import values_of
+from backstay.runtime import file_status
 
 MONDAY, HALF, CHANGED, WHOLE = "backup/monday.db", "backup/18.db", "backup/12.db", "backup/06.db"
 FILES = {MONDAY: 72.0, WHOLE: 12.0, CHANGED: 6.0, HALF: 0.5}
@@ -42,4 +43,4 @@ def build(scene: Scene) -> None:
 def digest(scene: Scene, name: str) -> str:
     """The SHA-256 of a file; "" if it does not exist."""
     path = scene.path(name)
-    return hashlib.sha256(path.read_bytes()).hexdigest() if path.is_file() else ""
+    return hashlib.sha256(path.read_bytes()).hexdigest() if file_status.is_file(path) else ""
