@@ -52,7 +52,9 @@ class Referee:
     def _truth(self, **more: Any) -> Truth:
         cluster = self._cluster
         serving = [host.name for group in cluster.serving for host in group.hosts]
-        return Truth(hosts=[host.name for host in (*cluster.hosts, *cluster.lost)], serving=serving, **more)
+        together = [host.name for host in cluster.main.hosts] if cluster.main else serving
+        hosts = [host.name for host in (*cluster.hosts, *cluster.lost)]
+        return Truth(hosts=hosts, serving=serving, apart=set(serving) - set(together), **more)
 
     def hear(self) -> None:
         """What a host of the clients' cluster says after the timers have fired. Earlier alerts belong to other steps."""

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.doctor.accepted_warnings import acceptable, is_accepted
-from backstay.doctor.facts import Facts
+from backstay.doctor.facts import Facts, LiveFacts
 from backstay.doctor.subjects import disk, process, quorum, quota, stalls, tls
 from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.episodes import Course
@@ -19,6 +19,7 @@ from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_
 from backstay.doctor.vitals.member import HOUR
 from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.etcd.connection_options import share_an_endpoint
+from backstay.etcd.messages.results import Member
 from backstay.snapshot.hash_history import HashHistory
 from backstay.text.values import hex_id
 
@@ -120,10 +121,23 @@ def _absences(facts: Facts) -> Iterator[Finding]:
         if hex_id(member.member_id) in present or member.is_learner:
             continue
         subject = f"member {member.name or hex_id(member.member_id)}"
-        if readings:
+        if stranger := _other_cluster_at(member, facts.live):
+            yield quorum.MEMBER_UNREACHABLE.at(subject, f"an etcd of another cluster answers there: cluster {stranger}")
+        elif readings:
             yield quorum.MEMBER_UNREACHABLE.at(subject, "it answers neither this host nor the other members")
         elif not member.client_urls or share_an_endpoint(silent, member.client_urls):
             yield quorum.MEMBER_UNREACHABLE.at(subject, "it does not answer this host")
+
+
+def _other_cluster_at(member: Member, live: LiveFacts) -> str:
+    """The id of the cluster that answers at the address of `member`, if that is not the cluster of the listed members."""
+    listed = {one.member_id for one in live.members}
+    own = {status.header.cluster_id for _, status in live.statuses if status.header.member_id in listed}
+    for health, status in live.statuses:
+        is_there = share_an_endpoint([str(health.endpoint)], member.client_urls)
+        if is_there and own and status.header.cluster_id not in own:
+            return hex_id(status.header.cluster_id)
+    return ""
 
 
 def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:

@@ -22,6 +22,7 @@ _ETCD_IS_WELL = re.compile(
 )
 _BACKUPS_ARE_WELL = re.compile(r"The backups are OK")
 _SILENT_MEMBER = re.compile(r"does not answer[^.(]*\(member (cp\d+)\b|\b(cp\d+) (?:has not run since|does not serve)")
+_OTHER_CLUSTER = ": an etcd of another cluster answers there"
 _NO_MEMBER = re.compile(r"[Nn]o member of etcd serv")
 _FULL_DISK = re.compile(r"The disk with etcd's data is full")
 _LOSS = re.compile(r"etcd was emptied or restored|has lost data")
@@ -74,6 +75,8 @@ def _members(said: Statement, truth: Truth) -> Iterator[str]:
     for found in _SILENT_MEMBER.finditer(said.words):
         if found[1] and said.host in truth.cut_off:
             continue  # a member that serves does not answer that host either
+        if found[1] in truth.apart and said.words.startswith(_OTHER_CLUSTER, found.end()):
+            continue
         if (name := found[1] or found[2]) in truth.serving and "has not run" not in found[0]:
             yield f"`{found[0]}`, but {name} serves"
     if said.host in truth.serving and (found := _NO_MEMBER.search(said.words)):

@@ -24,6 +24,8 @@ class Truth:
     serving: Collection[str] | None = None
     cut_off: Collection[str] = ()
     """The hosts that reach no other member."""
+    apart: Collection[str] = ()
+    """The hosts that serve another cluster than the clients'."""
     kubectl_works: bool | None = None
     backups_work: bool | None = None
     full_disks: Collection[str] | None = None

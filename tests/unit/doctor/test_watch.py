@@ -22,7 +22,7 @@ from backstay.snapshot.hash_history import HashHistory
 from backstay.text.typed_json import to_json
 from tests.support.incidents.doctor_triggers import TRIGGERS
 from tests.support.incidents.vital_signs import MONTH, TIME, gained
-from tests.unit.doctor.healthy import DISK, GIBIBYTE, NOW, facts, health, live, member
+from tests.unit.doctor.healthy import DISK, GIBIBYTE, NOW, facts, health, live, member, status
 
 DAY = 24 * 60
 GOLDEN = Path(__file__).parents[2] / "data" / "etcd_history.json"
@@ -103,6 +103,25 @@ def test_a_member_is_missed_only_if_the_others_miss_it_for_longer_than_a_reboot(
         return replace(with_reading(connected=() if minute < away else ("3",)), live=listed)
 
     assert list(alerts(world, range(0, 60, 5))) == expected
+
+
+@pytest.mark.parametrize(
+    ("cluster", "evidence"),
+    [
+        (0xAB, "an etcd of another cluster answers there: cluster ab"),
+        (None, "it answers neither this host nor the other members"),
+    ],
+)
+def test_a_member_whose_host_has_founded_another_cluster_is_not_called_silent(
+    cluster: int | None, evidence: str
+) -> None:
+    address = "https://10.0.0.3:2379"
+    healths = [health()]
+    if cluster is not None:
+        healths.append(health(address, header=status().header._replace(cluster_id=cluster, member_id=9)))
+    listed = live(healths, (member(2), replace(member(3, name="cp3"), client_urls=(address,))))
+    world = replace(with_reading(connected=()), live=listed)
+    assert alerts(lambda _: world, range(0, 20, 5)) == {15: {"member-unreachable": evidence}}
 
 
 def test_an_alarm_does_not_end_because_etcd_stops_answering() -> None:
