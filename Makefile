@@ -25,7 +25,7 @@ environment: ## the virtual environment .venv with the locked dependencies
 demo: ## `backstay demo` without an installation: backups, a deleted namespace, and the way back
 	@$(PYTHON) tools/setup_environment.py --directory .venv-demo --lock requirements/base.lock --only-dependencies
 	@PYTHONPATH="$(CURDIR)/src" .venv-demo/bin/python -m backstay demo --no-console
-	@command -v backstay >/dev/null || echo "These commands need an installation first: pipx install ."
+	@command -v backstay >/dev/null || echo "These commands need an installation first: pipx install . --python python3.15"
 
 docs: ## the manual as a site with a search, in build/site; a broken link fails it
 	@$(PYTHON) tools/setup_environment.py --directory .venv-docs --lock requirements/docs.lock --only-dependencies

@@ -39,7 +39,7 @@ def test_the_pages_name_the_files_of_the_present_version() -> None:
 def test_the_readme_begins_with_what_works_in_a_clone() -> None:
     readme = (ROOT / "README.md").read_text("utf-8")
     commands = [line.split("#")[0].strip() for line in readme.splitlines() if line.startswith("    ")]
-    assert commands[:4] == ["make demo", "pipx install .", "backstay demo", "make test"]
+    assert commands[:4] == ["make demo", "pipx install . --python python3.15", "backstay demo", "make test"]
     assert read_names(ROOT).address not in readme
 
 
