@@ -5,7 +5,7 @@
 To JSON: names as in the .proto files, 64-bit integers as strings, bytes in base64, enumerations by name; zeros are omitted.
 From JSON: names may also be in camel case, numbers may be strings, and enumerations may be numbers; unknown names are ignored.
 
-Error messages and spaces are the same as in Go, because some clients compare them.
+Error messages are the same as in Go, because some clients compare them. The space after a comma depends on the build of etcd.
 """
 
 from __future__ import annotations
