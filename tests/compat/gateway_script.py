@@ -7,9 +7,10 @@ import re
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from tests.support.etcd.json_spaces import with_stable_spaces
+
 SECONDS = 20.0
 
-_STRING_OR_COMMA = re.compile(r'("(?:[^"\\]|\\.)*")|, ')
 _OWN_NUMBERS = re.compile(
     r'"(cluster_id|member_id|raft_term|leader|raftIndex|raftTerm|raftAppliedIndex|dbSize|dbSizeInUse|token|remaining_bytes)":'
     r'("[^"]*"|\d+)'
@@ -82,8 +83,7 @@ def ask(port: int, request: GatewayRequest) -> Answer:
 def _without_own(request: GatewayRequest, body: str) -> str:
     if request.only_status:
         return ""
-    # Go's protobuf varies these two spaces on purpose, by a hash of the program. So they differ between builds of one etcd.
-    body = _STRING_OR_COMMA.sub(lambda found: found[1] or ",", body).replace("proto:\u00a0", "proto: ")
+    body = with_stable_spaces(body)
     body = _OWN_NUMBERS.sub(r'"\1":#', body)
     body = _MEMBER.sub('"ID":#', body)
     body = _LEASE_KEY.sub(r'"\1":#', body)

@@ -14,6 +14,7 @@ import pytest
 import trustme
 
 from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, Tls
+from tests.support.etcd.json_spaces import with_stable_spaces
 from tests.support.harness import peers
 from tests.support.harness.peers import Peer
 
@@ -33,7 +34,8 @@ def work(client: str, server: EtcdProcess, arguments: Sequence[str] = ()) -> dic
     command = [str(tool.program), str(SCRIPT), client, str(port), *arguments]
     done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=SECONDS, check=False)
     assert done.returncode == 0, f"{client} against {server}\n{done.stdout}\n{done.stderr}"
-    return dict(json.loads(done.stdout))
+    steps = dict(json.loads(done.stdout))
+    return {name: with_stable_spaces(gave) if isinstance(gave, str) else gave for name, gave in steps.items()}
 
 
 def with_users(server: EtcdProcess) -> None:

@@ -1,4 +1,4 @@
-"""HTTP: the same requests to a real etcd and to backstay, answers compared byte for byte but for ids, sizes, times and two spaces."""
+"""HTTP: the same requests to a real etcd and to backstay. The answers are equal, but for ids, sizes, times and two spaces."""
 
 from __future__ import annotations
 

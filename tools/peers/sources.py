@@ -110,6 +110,8 @@ def from_go(release: PeerRelease, scratch: Path) -> Path:
     root.mkdir()
     packages = go_packages(module)
     environment = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOWORK": "off"}
+    # These releases were published with an older Go. The JSON package of Go 1.27 would give them other error messages.
+    environment["GOEXPERIMENT"] = "nojsonv2"
     flags = f"-s -w {release.linker_flags}".strip()
     command = ["go", "build", "-trimpath", "-buildvcs=false", f"-ldflags={flags}", "-o", f"{root}{os.sep}", *packages]
     run(command, module, BUILD_SECONDS, environment)
