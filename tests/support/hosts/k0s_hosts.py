@@ -32,7 +32,9 @@ _DISABLED = "update-prober,autopilot,konnectivity-server,metrics-server,coredns,
 _BOOT = """
 set -e
 hostname $0; cp -a /etc $1/etc; mount --bind $1/etc /etc
+mkdir $1/python; mount --bind $3 $1/python
 for directory in /var/lib /var/log /run /opt /sys/fs/cgroup; do mount -t tmpfs -o mode=755 none $directory; done
+test -e $3 || { mkdir -p $3; mount --bind $1/python $3; }  # if the new /opt has hidden this Python
 mkdir -p /run/systemd/system /etc/systemd/system/multi-user.target.wants /etc/k0s /etc/backstay /var/lib/k0s/bin
 cp -a $1/../opt/. /opt; install -m 750 /opt/unpacked/etcd /var/lib/k0s/bin; rm /opt/unpacked/etcd
 echo $0 > /etc/hostname; rm -f /etc/resolv.conf; echo "nameserver 127.0.0.1" > /etc/resolv.conf
@@ -193,7 +195,9 @@ def k0s_cluster(place: Path, count: int, *, is_real: bool) -> Iterator[list[Cont
         for number, address in enumerate(addresses, 1):
             name = f"cp{number}"
             (place / name).mkdir()
-            pid = _start(running, "sh", "-c", _BOOT, name, str(place / name), address)
+            pid = _start(
+                running, "sh", "-c", _BOOT, name, str(place / name), address, os.path.realpath(sys.base_prefix)
+            )
             eventually((place / name / "up").exists)
             subprocess.run([*switch, "add", name, "type", "veth", "peer", "eth0", "netns", str(pid)], check=True)
             subprocess.run([*switch, "set", name, "master", "switch", "up"], check=True)

@@ -9,6 +9,7 @@ import json
 import os
 import signal
 import subprocess
+import urllib.error
 import urllib.request
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -101,6 +102,9 @@ class PatroniNode:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
             opener.open(f"http://{self._api}/primary", timeout=10).close()
+        except urllib.error.HTTPError as refusal:
+            refusal.close()
+            return False
         except OSError:
             return False
         return self._query("select pg_is_in_recovery()").stdout == "f\n"  # Patroni answers before the promotion ends
