@@ -156,7 +156,8 @@ def test_an_etcd_that_refuses_writes_is_stopped_before_its_log_is_read(
         plane.wait_ready()
         acknowledged = write(plane, "before", 10)
         with plane.client() as client, pytest.raises(errors.BackstayError, match="space"):
-            list(map(client.kv.put, [b"/registry/events/default/large"] * 9, [b"x" * 1_000_000] * 9, strict=True))
+            for _ in range(100):  # etcd sees its new size only after its next commit
+                client.kv.put(b"/registry/events/default/large", b"x" * 1_000_000)
         host = ProtectedHost(plane, tmp_path / "keys", capsys)
         assert host.run("recover", "--yes") == errors.CLUSTER_HEALTHY.exit_status, "it is full, but still serves"
         assert "NOSPACE" in host.err
