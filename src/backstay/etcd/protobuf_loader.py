@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 # The fast implementation imports these two itself, but can crash the process if Ctrl-C interrupts such an import.
 import google.protobuf.descriptor_pb2
-import google.protobuf.internal.well_known_types  # noqa: F401
+import google.protobuf.internal.well_known_types  # noqa: F401 - imported only to be loaded
 from google.protobuf.internal import api_implementation
 from google.protobuf.message import Message
 

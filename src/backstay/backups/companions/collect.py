@@ -177,7 +177,9 @@ class _Finder:
             raise errors.COMPANION_UNREADABLE.error(
                 f"cannot store `{word}` with the backup: this path does not exist", where=str(host)
             )
-        for path in self._below(word) if file_status.is_dir(host) and not file_status.is_symlink(host) else [word]:
+        is_directory = file_status.is_dir(host) and not file_status.is_symlink(host)
+        paths = self._below(word) if is_directory else [word]
+        for path in paths:
             self.kinds.setdefault(path, OTHER)
             self._chosen.append(path)
 
