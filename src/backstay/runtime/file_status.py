@@ -12,7 +12,7 @@ import os
 import stat
 from collections.abc import Iterator
 from contextlib import suppress
-from pathlib import Path
+from pathlib import Path, PurePath
 
 _NOTHING_THERE = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
 
@@ -40,13 +40,25 @@ def is_symlink(path: Path) -> bool:
 def glob(directory: Path, pattern: str) -> Iterator[Path]:
     """The paths below `directory` that match `pattern`.
 
-    There are none in a directory that is missing, or that this user may not list. An error in a subdirectory only leaves its
-    paths out.
+    There are none in a directory that is missing, or that this user may not list. An error in a subdirectory is raised after
+    the last match, so a caller that stops early does not walk the whole tree.
     """
     if is_dir(directory):
-        with suppress(PermissionError, FileNotFoundError):
-            os.listdir(directory)
-    return directory.glob(pattern)
+        _try_to_list(directory)
+    return _matches(directory, pattern)
+
+
+def _matches(directory: Path, pattern: str) -> Iterator[Path]:
+    yield from directory.glob(pattern)
+    for parent in PurePath(pattern).parents[:-1]:
+        for subdirectory in directory.glob(f"{parent}/"):
+            _try_to_list(subdirectory)
+
+
+def _try_to_list(directory: Path) -> None:
+    """Raise the error that `Path.glob` hides. A directory in /proc ends with its process."""
+    with suppress(PermissionError, FileNotFoundError, NotADirectoryError, ProcessLookupError):
+        os.listdir(directory)
 
 
 def _mode(path: Path, *, follow_symlinks: bool = True) -> int | None:

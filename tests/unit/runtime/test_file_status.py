@@ -55,6 +55,30 @@ def test_a_failing_disk_is_not_an_empty_directory(tmp_path: Path, monkeypatch: p
         file_status.glob(tmp_path, "*.wal")
 
 
+@pytest.mark.parametrize("pattern", ["*/*/*.wal", "*/wal/*", "member/wal/*.wal", "**/*.wal"])
+@pytest.mark.parametrize("damaged", ["member", "member/wal"])
+def test_a_failing_subdirectory_is_not_empty(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pattern: str, damaged: str
+) -> None:
+    log = tmp_path / "member/wal/0.wal"
+    log.parent.mkdir(parents=True)
+    log.touch()
+    assert list(file_status.glob(tmp_path, pattern)) == [log]
+    with monkeypatch.context() as patch, pytest.raises(OSError, match="Input/output error"):
+        for call in ("listdir", "scandir"):
+            patch.setattr(os, call, failing_in(tmp_path / damaged, getattr(os, call)))
+        list(file_status.glob(tmp_path, pattern))
+
+
+def failing_in(damaged: Path, call: Callable[[Path], object]) -> Callable[[Path], object]:
+    def list_or_fail(directory: Path) -> object:
+        if Path(directory) == damaged:
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+        return call(directory)
+
+    return list_or_fail
+
+
 def failing(number: int) -> Callable[..., None]:
     def fail(*_: object, **__: object) -> None:
         raise OSError(number, os.strerror(number))
