@@ -80,6 +80,11 @@ def test_a_key_that_does_not_fit_is_refused() -> None:
         SignedTokens(HandClock(), "none", private_key=b"secret")
 
 
+def test_a_key_on_another_curve_is_refused_before_the_first_token() -> None:
+    with pytest.raises(ValueError, match="cannot be used with signing method `ES256`"):
+        SignedTokens(HandClock(), "ES256", private_key=pem("ES384"))
+
+
 def test_a_certificate_stands_for_its_public_key() -> None:
     """etcd takes the key out of a certificate in `pub-key=`, and its own tests rely on that."""
     certificate = trustme.CA(key_type=trustme.KeyType.RSA).issue_cert("server", key_type=trustme.KeyType.RSA)
