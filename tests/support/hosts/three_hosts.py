@@ -8,6 +8,7 @@ with Hosts(tmp_path, peer, 3) as hosts:            kubeadm's layout three times,
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import json
 import os
@@ -45,9 +46,6 @@ START_SECONDS = 300.0
 """For a process to come to its first step: on a machine that is busy with other things, its imports alone take a minute."""
 
 
-_marks: list[socket.socket] = []
-
-
 def lasting_ports(count: int) -> list[int]:
     """Free ports that no outgoing connection takes while their host is down: below those that the kernel gives away.
 
@@ -57,7 +55,7 @@ def lasting_ports(count: int) -> list[int]:
     while len(found) < count:
         port = random.SystemRandom().randrange(15_000, 32_000)
         mark = socket.socket(socket.AF_UNIX)
-        _marks.append(mark)  # until this process ends
+        atexit.register(mark.close)
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe, contextlib.suppress(OSError):
             mark.bind(port_mark(port))
             probe.bind(("127.0.0.1", port))
