@@ -93,6 +93,20 @@ def test_every_library_is_there_and_every_module_is_compiled(image: tuple[Path, 
     assert all((path.parent / "__pycache__" / f"{path.stem}.cpython-315.pyc").exists() for path in sources)
 
 
+def test_doctor_starts_on_a_full_disk_of_a_host_with_selinux(image: tuple[Path, dict[str, Any]]) -> None:
+    """Python's ctypes needs executable memory. With SELinux, some builds of libffi get that from a file in /tmp."""
+    root, _ = image
+    script = """
+        mount -t tmpfs none proc
+        echo 'selinuxfs /sys/fs/selinux selinuxfs rw 0 0' >proc/mounts
+        mount -t tmpfs -o size=4k none tmp
+        head -c 4096 /dev/zero >tmp/filler
+        chroot . /usr/bin/backstay doctor --help
+    """
+    done = subprocess.run(["unshare", "--mount", "sh", "-ec", script], cwd=root, capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
 def test_the_command_of_the_cronjob_runs_from_it(
     image: tuple[Path, dict[str, Any]], newest_peer: Peer, tmp_path: Path
 ) -> None:

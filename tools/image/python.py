@@ -14,7 +14,6 @@ PACKAGES = (
     f"python={VERSION}.*=*_cp{VERSION.replace('.', '')}",  # not the free-threaded build
     "bzip2",
     "libexpat",
-    "libffi",
     "liblzma",
     "libmpdec",
     "libuuid",
@@ -22,7 +21,7 @@ PACKAGES = (
     "openssl",
     "zstd",
 )
-"""What the image takes of an environment with Python. The C library and GCC's libraries are Debian's."""
+"""What the image takes of an environment with Python. The C library, libffi and GCC's libraries are Debian's."""
 LIST = Path("usr/share/backstay/conda-forge.json")
 """The version of each of these packages."""
 PLATFORMS = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}

@@ -27,6 +27,8 @@ PACKAGES = (
     "ca-certificates",
     "gcc-12-base",  # the license of GCC's libraries
     "libc6",
+    # With SELinux, conda-forge's libffi needs a temporary file, so `import ctypes` fails on a full disk. Debian's uses memory.
+    "libffi8",
     "libgcc-s1",
     "libstdc++6",
     "tzdata",
