@@ -38,6 +38,8 @@ def main(before: Sequence[str] = ()) -> NoReturn:
     gc.set_threshold(*_CYCLES_AFTER)
     # gRPC's fork handlers need a thread and can deadlock; it reads this variable when it is imported.
     os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+    # With SELinux, conda-forge's libffi needs a temporary file when ctypes is imported. A full disk must not prevent the start.
+    os.environ.setdefault("LIBFFI_TMPDIR", "/dev/shm")
     for number in (signal.SIGTERM, signal.SIGHUP):
         # A signal that the parent process ignores stays ignored: nohup works this way.
         if signal.getsignal(number) is signal.SIG_DFL:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.commands.subprocess_cli import backstay, environment
+from tests.support.harness.peers import NOT_FOUND
 
 pytestmark = pytest.mark.slow
 
@@ -38,6 +39,25 @@ def test_output_that_does_not_fit_is_an_error() -> None:
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, env=environment(), timeout=60, check=False)
     assert done.returncode == 8
     assert done.stderr.startswith(b"Error: No space left on device\n")
+
+
+def test_doctor_starts_on_a_full_disk_of_a_host_with_selinux(tmp_path: Path) -> None:
+    """Python's ctypes needs executable memory. With SELinux, conda-forge's libffi gets that from a temporary file."""
+    if sys.platform != "linux" or subprocess.run(["unshare", "--mount", "true"], check=False).returncode:
+        pytest.skip(f"{NOT_FOUND}private mounts: they need root")
+    script = """
+        mount -t tmpfs none /proc
+        echo 'selinuxfs /sys/fs/selinux selinuxfs rw 0 0' >/proc/mounts
+        mount -t tmpfs none /dev/shm
+        mkdir -p "$TMPDIR"
+        mount -t tmpfs -o size=4k none "$TMPDIR"
+        head -c 4096 /dev/zero >"$TMPDIR/filler"
+        exec "$0" -m backstay doctor --help
+    """
+    command = ["unshare", "--mount", "sh", "-ec", script, sys.executable]
+    variables = environment() | {"TMPDIR": str(tmp_path)}
+    done = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])

@@ -28,6 +28,7 @@ PACKAGES = (
     "gcc-12-base",  # the license of GCC's libraries
     "libc6",
     # With SELinux, conda-forge's libffi needs a temporary file, so `import ctypes` fails on a full disk. Debian's uses memory.
+    # LIBFFI_TMPDIR is not enough here: containers and hardened hosts mount /dev/shm with `noexec`.
     "libffi8",
     "libgcc-s1",
     "libstdc++6",
