@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import queue
+import re
 import shutil
 import signal
 import socket
@@ -35,8 +36,11 @@ from tests.support.hosts.three_hosts import Hosts, lasting_ports
 
 LARGE_PREFIX = b"/registry/large/"
 _PROC = Path("/proc")
-_SLOW_LISTS_PER_VOLLEY = 7
-_MOST_READERS = 20
+_READERS = 12
+_ADDED_KEYS = 100
+_MOST_KEYS = 500
+_LIMIT = 15
+_TOOK = re.compile(r"took too long.*?([0-9.]+)(ms|s)\b")
 
 
 class IllCluster:
@@ -122,12 +126,21 @@ class IllCluster:
     def large_lists(self, name: str) -> Iterator[None]:
         """They come in volleys. On a busy machine, single clients are so slow that etcd has no trouble with them.
 
-        A fast machine has no trouble with small volleys either, so they grow until etcd's own log complains.
+        A fast machine has no trouble with small lists either, so they grow until etcd's own log complains. The lists are sorted
+        and have a limit: etcd reads all keys for each, and the readers take no longer to receive them.
         """
         plane = self.hosts[name]
+        keys = 0
+
+        def add_keys() -> None:
+            nonlocal keys
+            with plane.client() as client:
+                for number in range(keys, keys + _ADDED_KEYS):
+                    client.kv.put(b"%s%d" % (LARGE_PREFIX, number), os.urandom(400_000))
+            keys += _ADDED_KEYS
+
+        add_keys()
         with plane.client() as client:
-            for number in range(100):
-                client.kv.put(b"%s%d" % (LARGE_PREFIX, number), os.urandom(400_000))
             files = client.options.credentials
         login = [
             f"--endpoints={plane.endpoint}",
@@ -136,25 +149,24 @@ class IllCluster:
             f"--key={files.key}",
         ]
         command = [plane.peer.etcdctl, *login, "--command-timeout=60s", "get", "--prefix", LARGE_PREFIX]
-        readers = 8
-        harmful_volleys = 0
+        command += ["--sort-by=MODIFY", "--order=DESCEND", f"--limit={_LIMIT}"]
 
-        def slow_lists() -> int:
+        def is_harmed() -> bool:
+            """Whether etcd has complained of many lists, and on average has always been at work on one of them."""
             lines = (plane.root / "etcd.log").read_text().splitlines()
-            return sum("took too long" in line and "range_response_count:100 " in line for line in lines)
+            slow = [_TOOK.search(line) for line in lines if f"range_response_count:{_LIMIT} " in line]
+            seconds = [float(took[1]) / (1000 if took[2] == "ms" else 1) for took in slow if took]
+            return len(seconds) >= 2 * _READERS and sum(seconds) >= time.monotonic() - begun
 
         def volley(_: threading.Event) -> None:
-            nonlocal readers, harmful_volleys
-            before = slow_lists()
-            for reader in [subprocess.Popen(command, stdout=subprocess.DEVNULL) for _ in range(readers)]:
+            for reader in [subprocess.Popen(command, stdout=subprocess.DEVNULL) for _ in range(_READERS)]:
                 reader.wait()
-            if slow_lists() - before >= _SLOW_LISTS_PER_VOLLEY:
-                harmful_volleys += 1
-            else:
-                readers = min(readers + 4, _MOST_READERS)
+            if keys < _MOST_KEYS and not is_harmed():
+                add_keys()
 
+        begun = time.monotonic()
         with repeating(volley):
-            plane.wait_for(lambda: harmful_volleys >= 2, "the lists do not slow etcd")
+            plane.wait_for(is_harmed, "the lists do not slow etcd")
             yield
 
     @contextmanager
