@@ -10,6 +10,7 @@ Nothing here sleeps for a fixed time, and no process is ended but those that wer
 
 from __future__ import annotations
 
+import atexit
 import http.client
 import json
 import os
@@ -19,6 +20,7 @@ import ssl
 import subprocess
 import sys
 import time
+from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -32,6 +34,8 @@ STOP_SECONDS = 30.0
 COMMAND_SECONDS = 60.0
 POLL_SECONDS = 0.02
 PORT_ATTEMPTS = 5
+KEPT_MARKS = 64
+"""More than the ports of one test. Each mark is an open file."""
 PORT_TAKEN = "address already in use"
 CHEAP_PASSWORDS = "--bcrypt-cost=4"
 
@@ -57,19 +61,31 @@ def port_mark(port: int) -> str:
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that nobody listens on. They lie below those that the kernel gives to outgoing connections, so none takes them before
-    their use, and each process of a test run begins its search elsewhere."""
+    """Ports that nobody listens on, and that nobody takes before their use.
+
+    They lie below those that the kernel gives to outgoing connections. The search of another process can arrive at the same
+    ports, so the newest ones keep their marks.
+    """
     found: list[int] = []
     while len(found) < count:
         port = next(_CANDIDATES)
-        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe, socket.socket(socket.AF_UNIX) as mark:
-            try:
-                mark.bind(port_mark(port))
+        mark = socket.socket(socket.AF_UNIX)
+        try:
+            mark.bind(port_mark(port))
+            with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
                 probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
+        except OSError:
+            mark.close()
+            continue
+        _MARKS.append(mark)
         found.append(port)
+    _close_marks(kept=KEPT_MARKS)
     return found
+
+
+def _close_marks(kept: int) -> None:
+    while len(_MARKS) > kept:
+        _MARKS.popleft().close()
 
 
 def _candidates(first: int = 10_000, end: int = 32_000) -> Iterator[int]:
@@ -80,6 +96,8 @@ def _candidates(first: int = 10_000, end: int = 32_000) -> Iterator[int]:
 
 
 _CANDIDATES = _candidates()
+_MARKS = deque[socket.socket]()
+atexit.register(_close_marks, kept=0)
 
 
 class EtcdProcess:
