@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.lab.demo import STORY, TO_TRY, command_of
+from backstay.lab.demo import STORY, TO_TRY, command_of, sample_cluster
 from tests.support.console.console_pages import text_of
 from tests.support.harness import peers
 
@@ -106,3 +106,13 @@ def test_with_an_etcd_on_the_path_the_drill_starts_it(tmp_path: Path, environmen
     done = subprocess.run([*DEMO, "-q"], env=environment, capture_output=True, text=True, check=True)
     assert done.stdout.partition("$ backstay drill\n")[2].startswith("Drill passed: a real etcd"), done.stdout
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_change_just_before_the_compaction_leaves_no_gap_in_the_archive() -> None:
+    """The sample cluster has leases of 15 seconds. The speed of the machine decides in which chapter their keys go."""
+    with sample_cluster() as cluster:
+        for chapter in STORY:
+            if chapter.is_after_compaction:
+                cluster.run("kubectl create secret generic late -n default --from-literal=key=1")
+            outputs = [cluster.run(line) for line in cluster.play(chapter)]
+    assert "Changes are saved up to" in outputs[-1].splitlines()[0], outputs[-1]

@@ -31,6 +31,7 @@ from backstay.lab.shell import write_kubeconfig
 from backstay.lab.state.directories import LabDirectory
 from backstay.runtime import file_status
 from backstay.runtime.machine import SANDBOX_VARIABLE
+from backstay.text.values import Revision
 
 NAMESPACES = 25
 _MODULES = {"backstay": "backstay", "kubectl": "backstay.lab.tools.kubectl"}
@@ -98,11 +99,15 @@ class SampleCluster:
         }
 
     def play(self, chapter: Chapter) -> Iterator[str]:
-        """Prepare a chapter, and yield its lines for `run`."""
+        """Prepare a chapter, and yield its lines for `run`.
+
+        As with Kubernetes, the compaction ends at a revision that the timer has saved. A lease may have expired since, and
+        a compaction of that change would end the archive.
+        """
         if chapter.is_after_compaction:
-            with self._scene.client() as etcd:
-                etcd.kv.compact(etcd.maintenance.status().header.revision, physical=True)
             self._archived = min(report.revision for report in read_reports(self._state(), "shop").values())
+            with self._scene.client() as etcd:
+                etcd.kv.compact(Revision(self._archived), physical=True)
         yield from chapter.lines
 
     def page_of_deletion(self) -> str:
