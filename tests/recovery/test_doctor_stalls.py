@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import random
 import re
@@ -9,7 +10,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -17,6 +18,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from backstay.doctor.probes import vitals
+from backstay.etcd.metrics_page import read_page
 from backstay.recover.peers import accepts
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
@@ -118,6 +121,27 @@ def test_without_rules_for_causes_the_screen_has_the_member_and_the_fact(case: i
     sys.stdout.write(f"{fault.cause} on {name}; writes took up to {max(cluster.write_seconds):.1f} s\n{screen}")
     assert status != 0
     assert re.search(f"{name}: ((?!cp.: ).)*({FACTS[fault.cause]})", " ".join(screen.split()))
+
+
+@pytest.mark.parametrize("reading", [1, 2], ids=["before the glance", "after the glance"])
+def test_a_pause_that_meets_only_a_reading_of_the_metrics_gets_no_all_clear(
+    reading: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The glance fits between two pauses, and the log of a follower on etcd 3.4 shows none of them."""
+    with ill_cluster(tmp_path, peers.peer("3.4.23")) as cluster, ExitStack() as fault:
+        leader = cluster.hosts.leader()
+        name = next(name for name in cluster.hosts.planes if name != leader)
+        readings = itertools.count(1)
+
+        def read_late(options: Any, endpoint: Any, *request: Any) -> Any:
+            if str(endpoint) == cluster.hosts[name].endpoint and next(readings) == reading:
+                fault.enter_context(cluster.first_pause(name))
+            return read_page(options, endpoint, *request)
+
+        monkeypatch.setattr(vitals, "read_page", read_late)
+        said = on_its_host(cluster, name)
+    assert next(readings) > reading
+    assert said["cause"] in ("process-starved", *UNKNOWN), said["sentence"]
 
 
 def test_ordinary_life_gets_no_warning(tmp_path: Path) -> None:

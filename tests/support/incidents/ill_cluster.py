@@ -102,6 +102,13 @@ class IllCluster:
 
     @contextmanager
     def pauses(self, name: str) -> Iterator[None]:
+        with self.first_pause(name):
+            self.wait_for_writes(name, 8)
+            yield
+
+    @contextmanager
+    def first_pause(self, name: str) -> Iterator[None]:
+        """The block begins with the first of the pauses, so they have left no trace yet."""
         pid = self.pid(name)
         assert pid
 
@@ -111,8 +118,8 @@ class IllCluster:
             os.kill(pid, signal.SIGCONT)
             is_over.wait(1.5)
 
+        os.kill(pid, signal.SIGSTOP)  # the thread may start late
         with repeating(pause):
-            self.wait_for_writes(name, 8)
             yield
 
     @contextmanager

@@ -69,6 +69,8 @@ class _Target(NamedTuple):
     options: ConnectionOptions
     metrics: Endpoint | None
     answered: Endpoint
+    was_late: bool = False
+    """Whether a reading of its metrics has taken as long as a stall. A whole pause can pass in one reading."""
 
 
 class _Request(NamedTuple):
@@ -94,7 +96,7 @@ def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
 
         is_alone_and_quiet = len(targets) == 1 and not _has_had_delays(targets[0].vitals)
         targets = list(map(_joined, observe(0 if is_alone_and_quiet else GLANCE_SECONDS), of_hosts, strict=True))
-        if _is_suspect([target.vitals for target in targets], facts):
+        if _is_suspect(targets, facts):
             targets = observe(WATCH_SECONDS)
     members = [target.vitals for target in targets]
     if any(map(_is_defragmented, members)):
@@ -114,10 +116,11 @@ def _joined(target: _Target, of_host: Vitals) -> _Target:
     return target._replace(vitals=vitals)
 
 
-def _is_suspect(members: Sequence[Vitals], facts: Facts) -> bool:
+def _is_suspect(targets: Sequence[_Target], facts: Facts) -> bool:
     """A glance can fall between two pauses, so any recent trace counts too."""
+    members = [target.vitals for target in targets]
     recent = [replace(member, periods=tuple(member.last_hour)) for member in members]
-    was_late = facts.live is not None and facts.live.was_late
+    was_late = (facts.live is not None and facts.live.was_late) or any(target.was_late for target in targets)
     delayed = [member.name for member in members if is_delayed(member)]
     ailments = find_ailments(recent)
     _log.info("late answers: %s; delayed: %s; signs: %s", was_late, delayed, [one.evidence for one in ailments])
@@ -166,20 +169,27 @@ def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
     """Choose the endpoint that leads to this member. The one that was given may be a proxy in front of all members."""
     for endpoint in target.options.endpoints:
         chosen = target._replace(options=target.options.only(endpoint))
-        if (metrics := _read_metrics(chosen, clock)) is not None:
+        metrics, was_late = _read_metrics(chosen, clock)
+        if metrics is None and endpoint == target.answered:  # another address may be unreachable from here
+            target = target._replace(was_late=was_late)
+        if metrics is not None:
             reading, load = metrics
             periods = tuple(periods_of(facts.samples, target.vitals.id, reading))
-            return chosen._replace(vitals=replace(target.vitals, reading=reading, load=load, periods=periods))
+            member = replace(target.vitals, reading=reading, load=load, periods=periods)
+            return chosen._replace(vitals=member, was_late=target.was_late or was_late)
     return target._replace(options=target.options.only(target.answered))
 
 
-def _read_metrics(target: _Target, clock: Clock) -> tuple[Reading, Load] | None:
+def _read_metrics(target: _Target, clock: Clock) -> tuple[tuple[Reading, Load] | None, bool]:
+    """The metrics, if they can be read, and whether the attempt has taken as long as a stall."""
+    begun = time.monotonic()
+    found = None
     with contextlib.suppress(BackstayError, ValueError):
         page = read_page(target.options, target.metrics or target.options.endpoints[0], "/metrics", _ANSWER_SECONDS)
         metrics = Metrics(page)
         if (reading := reading_of(metrics, target.vitals.id, clock.now().timestamp())) is not None:
-            return reading, load_of(metrics)
-    return None
+            found = reading, load_of(metrics)
+    return found, time.monotonic() - begun >= STALL_SECONDS
 
 
 def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: Clock) -> _Target:
@@ -202,10 +212,13 @@ def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: 
     )
     if seconds == WATCH_SECONDS and pids:
         observation = replace(observation, processor_wait=waited / (time.monotonic() - begun))
-    if seconds and member.load is not None and (metrics := _read_metrics(target, clock)) is not None:
-        reading, load = metrics
-        observation = replace(observation, period=period_until(reading, member.reading))
-        member = replace(member, reading=reading, load=load, watched_load=load - member.load)
+    if seconds and member.load is not None:
+        metrics, was_late = _read_metrics(target, clock)
+        target = target._replace(was_late=target.was_late or was_late)
+        if metrics is not None:
+            reading, load = metrics
+            observation = replace(observation, period=period_until(reading, member.reading))
+            member = replace(member, reading=reading, load=load, watched_load=load - member.load)
     return target._replace(vitals=replace(member, observation=observation, now=clock.now().timestamp()))
 
 
