@@ -5,8 +5,6 @@ For programs: `from backstay import connect` (docs/guide/client.md) and `open_so
 
 from typing import TYPE_CHECKING, Any
 
-from backstay import moved as moved
-
 if TYPE_CHECKING:
     from backstay import errors as errors
     from backstay.client import connect as connect

@@ -10,7 +10,7 @@ import pytest
 
 from backstay import errors
 from backstay.etcd import AsyncClient, Compare, ConnectionOptions, Credentials, EventType, Operation, prefix_end
-from backstay.etcd.asynchronous import AsyncWatcher
+from backstay.etcd.asynchronous.watch import AsyncWatcher
 from backstay.etcd.messages.watch import WatchBatch, WatchCompacted
 from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, free_ports
 from tests.support.harness import peers

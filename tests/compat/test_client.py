@@ -9,17 +9,8 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.etcd import (
-    AlarmType,
-    Client,
-    Compare,
-    ConnectionOptions,
-    Credentials,
-    EventType,
-    Operation,
-    check_health,
-    prefix_end,
-)
+from backstay.etcd import AlarmType, Client, Compare, ConnectionOptions, Credentials, EventType, Operation, prefix_end
+from backstay.etcd.health import check_health
 from backstay.etcd.messages.results import DeleteResult, Permission, PermissionType, PutResult, RangeResult, TxnResult
 from backstay.etcd.messages.transactions import SortOrder, SortTarget
 from backstay.etcd.messages.watch import WatchCompacted

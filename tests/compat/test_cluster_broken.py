@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
-from backstay.cluster.local import Origin, load_cluster, plan_empty
+from backstay.cluster.local import load_cluster, plan_empty
+from backstay.cluster.local.cluster_json import Origin
 from backstay.errors import BackstayError
 from backstay.etcd import Client
 from tests.support.harness.peers import Peer

@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from backstay.blobs import Answer, BlobStore, Content
+from backstay.blobs import BlobStore
 from backstay.blobs.capability_probe import probe
+from backstay.blobs.interface import Answer, Content
 from backstay.blobs.local import LocalStore
 from backstay.blobs.wrappers.rate_limit import LimitedStore, Rate
 from backstay.blobs.wrappers.retry import RetryingStore

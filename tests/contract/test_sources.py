@@ -19,9 +19,9 @@ import pytest
 from backstay import errors
 from backstay.blobs.local import LocalStore
 from backstay.etcd import Client, ConnectionOptions, Credentials
-from backstay.resolve.deprecated import open_location
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.sources import Selection, Source, open_direct
+from backstay.sources.repository import open_point
 from backstay.text.values import Revision
 from tests.support.backups.sample_repository import SampleRepository
 from tests.support.etcd.etcd_process import StartEtcd
@@ -85,9 +85,7 @@ def repository_case(version: str, tmp_path: Path, start_etcd: StartEtcd) -> Case
     with open_file(path) as store:
         repo.back_up(SnapshotCluster(store))
     path.unlink()
-    return Case(
-        open_location(repository.as_uri(), identities=[repo.recovery]), golden.expectation(f"{version}/snapshot")
-    )
+    return Case(open_point(repo.repository()), golden.expectation(f"{version}/snapshot"))
 
 
 def live_case(version: str, tmp_path: Path, start_etcd: StartEtcd) -> Case:

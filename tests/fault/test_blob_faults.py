@@ -11,8 +11,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs import Content, read_all
-from backstay.blobs.interface import Chunks
+from backstay.blobs.interface import Chunks, Content, read_all
 from backstay.blobs.local import LocalStore
 from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 from backstay.durable import LocalDisk, hold_file, is_temporary

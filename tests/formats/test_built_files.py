@@ -16,7 +16,8 @@ import pytest
 
 from backstay.etcd import AlarmType, Client, ConnectionOptions, Credentials
 from backstay.formats import mvcc, schema
-from backstay.formats.bbolt import check_structure, open_database
+from backstay.formats.bbolt import open_database
+from tests.support.etcd.bbolt_structure import check_structure
 from tests.support.etcd.etcd_process import StartEtcd
 from tests.support.harness import peers
 from tests.support.harness.peers import Peer

@@ -6,13 +6,14 @@ from dataclasses import dataclass
 
 from backstay.etcd import Client, Compare, ConnectionOptions, Operation
 from backstay.formats import mvcc
-from backstay.formats.bbolt import check_structure, open_database
+from backstay.formats.bbolt import open_database
 from backstay.formats.crc32c import crc32c, extend
 from backstay.formats.hashkv import HashKV, hash_kv, rule_of
 from backstay.formats.record_scan import KeyspaceSurvey
 from backstay.text.values import Revision
 from tests.model.etcd_model import EtcdModel
 from tests.model.steps import Check, Compact, DeleteRange, Grant, Put, RandomHistory, Range, Revoke, Step, Txn
+from tests.support.etcd.bbolt_structure import check_structure
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.etcd.surviving_records import surviving_records
 from tests.unit.formats import databases

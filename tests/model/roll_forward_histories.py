@@ -25,7 +25,8 @@ from backstay.formats.mvcc import Record
 from backstay.snapshot import roll_forward
 from backstay.snapshot.opened import OpenedStore, open_directory, open_file
 from backstay.snapshot.restore import examine
-from backstay.snapshot.roll_forward import Ending, RollForward
+from backstay.snapshot.roll_forward import RollForward
+from backstay.snapshot.roll_forward.report import Ending
 from backstay.store.durable.wal_replay import consistent_index
 from backstay.telemetry import SilentProgress
 from tests.support.etcd.etcd_lives import QUICK, Driver, Event, Life, Step, live, script

@@ -15,7 +15,7 @@ import yaml
 import backstay
 from backstay.backups.companions.paths import LAYOUTS
 from backstay.cli.app import run
-from backstay.config import read
+from backstay.config.parser import read
 from tests.support.harness import peers
 from tools import chart_schema
 from tools.chart import CHART, pack_chart

@@ -18,9 +18,9 @@ import asyncssh
 import pytest
 
 from backstay import errors
-from backstay.blobs import Answer, BlobStore, open_store, read_all
+from backstay.blobs import BlobStore, open_store
 from backstay.blobs.capability_probe import probe
-from backstay.blobs.interface import list_after
+from backstay.blobs.interface import Answer, list_after, read_all
 from backstay.blobs.local import LocalStore
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.blobs.s3.object_lock import MODES

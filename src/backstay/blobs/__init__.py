@@ -4,18 +4,12 @@
 does not need the client libraries. This package does not interpret the objects.
 """
 
-from backstay.blobs.interface import Answer, Blob, BlobStore, Content, Features, file_content, read_all
-from backstay.blobs.location import Location, open_store, parse_location
+from backstay.blobs.interface import BlobStore, file_content
+from backstay.blobs.location import open_store, parse_location
 
 __all__ = [
-    "Answer",
-    "Blob",
     "BlobStore",
-    "Content",
-    "Features",
-    "Location",
     "file_content",
     "open_store",
     "parse_location",
-    "read_all",
 ]

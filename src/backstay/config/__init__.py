@@ -7,13 +7,10 @@ secret.
 
 from __future__ import annotations
 
-from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
-from backstay.config.objectives import Copy, Promise, promise_of
-from backstay.config.parser import Reading, load, read
-from backstay.config.problems import Mistake
-from backstay.config.search_path import candidates, find
+from backstay.config.parser import load
+from backstay.config.search_path import find
 
 __all__ = [
-    "Cluster", "Configuration", "Copy", "Form", "Mistake", "Promise", "Reading", "RepositoryEntry", "candidates", "find",
-    "load", "promise_of", "read",
+    "find",
+    "load",
 ]  # fmt: skip

@@ -46,7 +46,6 @@ if TYPE_CHECKING:
         hold_directory,
         hold_file,
         is_temporary,
-        leftover_bytes,
         remove_leftovers,
         scratch_directory,
     )
@@ -64,7 +63,6 @@ __all__ = [
     "hold_directory",
     "hold_file",
     "is_temporary",
-    "leftover_bytes",
     "make_directories",
     "make_parents",
     "missing_directory",
@@ -101,7 +99,6 @@ __getattr__ = lazy_names(
         "hold_directory": "temporary",
         "hold_file": "temporary",
         "is_temporary": "temporary",
-        "leftover_bytes": "temporary",
         "remove_leftovers": "temporary",
         "scratch_directory": "temporary",
         "DurableFile": "atomic_write",

@@ -28,11 +28,6 @@ if TYPE_CHECKING:
     from backstay.etcd.client import Client as Client
     from backstay.etcd.connection_options import ConnectionOptions as ConnectionOptions
     from backstay.etcd.connection_options import Credentials as Credentials
-    from backstay.etcd.connection_options import Endpoint as Endpoint
-    from backstay.etcd.health import EndpointHealth as EndpointHealth
-    from backstay.etcd.health import SnapshotChoice as SnapshotChoice
-    from backstay.etcd.health import check_health as check_health
-    from backstay.etcd.health import choose_snapshot_member as choose_snapshot_member
     from backstay.etcd.messages.results import Alarm as Alarm
     from backstay.etcd.messages.results import AlarmType as AlarmType
     from backstay.etcd.messages.results import HashKV as HashKV
@@ -55,11 +50,6 @@ _HOMES = {
     "Client": "client",
     "ConnectionOptions": "connection_options",
     "Credentials": "connection_options",
-    "Endpoint": "connection_options",
-    "EndpointHealth": "health",
-    "SnapshotChoice": "health",
-    "check_health": "health",
-    "choose_snapshot_member": "health",
     "Compare": "messages.transactions",
     "Operation": "messages.transactions",
     "prefix_end": "messages.transactions",

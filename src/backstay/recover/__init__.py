@@ -15,11 +15,10 @@ distributions/ prepares the restore of k3s, RKE2, k0s, OpenShift and Talos
 """
 
 from backstay.recover.bootstrap.confirmation import refuse_unasked, wants_name
-from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions, gather_facts, look_again, refuse_healthy
-from backstay.recover.bootstrap.lost_changes import Loss
+from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions, gather_facts, look_again
 from backstay.recover.bootstrap.plan import PlannedStep, RecoverPlan, make_plan
 from backstay.recover.bootstrap.report import RecoverReport, RollbackReport
-from backstay.recover.bootstrap.survivors import Survivor, look
+from backstay.recover.bootstrap.survivors import look
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.join import (
@@ -43,7 +42,6 @@ __all__ = [
     "JoinReport",
     "LeavePlan",
     "LeaveReport",
-    "Loss",
     "PlannedStep",
     "RecoverFacts",
     "RecoverOptions",
@@ -54,7 +52,6 @@ __all__ = [
     "RollbackReport",
     "StandByPlan",
     "StandByReport",
-    "Survivor",
     "gather_facts",
     "gather_host",
     "gather_join",
@@ -66,7 +63,6 @@ __all__ = [
     "plan_join",
     "plan_leave",
     "plan_stand_by",
-    "refuse_healthy",
     "refuse_healthy_member",
     "refuse_unasked",
     "wants_name",

@@ -10,7 +10,8 @@ from contextlib import ExitStack
 import pytest
 
 from backstay.errors import BackstayError
-from backstay.recover import Survivor, parse_survivor
+from backstay.recover import parse_survivor
+from backstay.recover.bootstrap.survivors import Survivor
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.hosts.three_hosts import Hosts, accepts, command, joining, quickly, recover, refused
 from tests.support.server.acknowledged import writing

@@ -20,7 +20,8 @@ from backstay.formats.bbolt import open_database
 from backstay.formats.hashkv import RecordPage
 from backstay.formats.schema import KEY
 from backstay.snapshot.inspect import inspect_database
-from backstay.snapshot.save import HashSource, SaveReport, SnapshotSource, save
+from backstay.snapshot.save import SaveReport, SnapshotSource, save
+from backstay.snapshot.save.hash_check import HashSource
 from backstay.text.values import MemberId, Revision
 from tests.support.samples import golden
 

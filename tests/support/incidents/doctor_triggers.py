@@ -38,7 +38,8 @@ from backstay.formats.wal import Metadata
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.holds import HISTORY_BREAK
 from backstay.host import ClockState, Connection, Listener, LockHolder, Process
-from backstay.host.discovery import Discovery, Installation, InstallationKind, KubernetesServer, StaticPod
+from backstay.host.discovery import Discovery, Installation, InstallationKind, KubernetesServer
+from backstay.host.discovery.installation import StaticPod
 from backstay.host.discovery.search import INSTALLATION_UNREADABLE
 from backstay.host.member.processes import RemovedFile
 from backstay.host.silent_mounts import Mount

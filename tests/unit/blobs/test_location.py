@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs import Answer, location, open_store, parse_location
+from backstay.blobs import location, open_store, parse_location
 from backstay.blobs.azure import AzureBlobStore, azure_options
 from backstay.blobs.gcs import GcsBlobStore, gcs_options
+from backstay.blobs.interface import Answer
 from backstay.blobs.local import LocalStore
 from backstay.blobs.s3.store import S3BlobStore
 from backstay.blobs.sftp.store import SftpStore

@@ -20,8 +20,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from backstay import errors
-from backstay.blobs import Answer, open_store, read_all
+from backstay.blobs import open_store
 from backstay.blobs.capability_probe import STORE_OVERWRITES, probe
+from backstay.blobs.interface import Answer, read_all
 from backstay.blobs.s3.signed_requests import bucket_address
 from backstay.blobs.s3.store import S3Options
 from backstay.errors import BackstayError, ErrorKind

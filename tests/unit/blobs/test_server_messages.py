@@ -6,10 +6,11 @@ import pytest
 from obstore.exceptions import BaseError, PermissionDeniedError
 
 from backstay import errors
-from backstay.blobs import open_store, read_all
+from backstay.blobs import open_store
 from backstay.blobs.azure import AZURE
 from backstay.blobs.error_responses import Asked, ServiceCodes, refusal
 from backstay.blobs.gcs import GCS
+from backstay.blobs.interface import read_all
 from backstay.blobs.s3.store import AWS, S3
 from backstay.errors import BackstayError, ErrorKind
 from tests.support.services.s3_stand_in import S3StandIn

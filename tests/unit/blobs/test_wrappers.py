@@ -10,9 +10,8 @@ from datetime import datetime, timedelta
 import pytest
 
 from backstay import errors
-from backstay.blobs import Answer, Blob, Features, read_all
 from backstay.blobs.capability_probe import probe
-from backstay.blobs.interface import Chunks, Content, observed
+from backstay.blobs.interface import Answer, Blob, Chunks, Content, Features, observed, read_all
 from backstay.blobs.wrappers.rate_limit import LimitedStore, Rate
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
 from backstay.runtime.clock import SystemClock

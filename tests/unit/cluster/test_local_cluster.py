@@ -16,8 +16,8 @@ import pytest
 from backstay import errors
 from backstay.cli.commands.cluster.members import status_text
 from backstay.cluster.etcd_binary import EtcdProgram, cached_etcds, log_tail, version_numbers
-from backstay.cluster.local import ClusterStatus, LocalCluster, UpOptions, load_cluster, plan_up
-from backstay.cluster.local.cluster_json import FILE_NAME, encode_cluster
+from backstay.cluster.local import ClusterStatus, UpOptions, load_cluster, plan_up
+from backstay.cluster.local.cluster_json import FILE_NAME, LocalCluster, encode_cluster
 from backstay.cluster.local.processes import find_member, has_ended, identify, send
 from backstay.errors import BackstayError, ErrorKind
 from backstay.telemetry import SilentProgress

@@ -12,8 +12,9 @@ from hypothesis import strategies as st
 
 from backstay.errors import FormatError
 from backstay.formats import mvcc, schema
-from backstay.formats.bbolt import Grown, build, check_structure, extend, layout, open_database
+from backstay.formats.bbolt import Grown, build, extend, layout, open_database
 from backstay.formats.bbolt.pages import decode_branch
+from tests.support.etcd.bbolt_structure import check_structure
 from tests.support.samples import golden
 from tests.unit.formats import databases
 from tests.unit.formats.worked_example import WORKED_EXAMPLE

@@ -13,8 +13,9 @@ from hypothesis import strategies as st
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
 from backstay.formats import schema
-from backstay.formats.bbolt import check_structure, layout, open_database
+from backstay.formats.bbolt import layout, open_database
 from backstay.formats.bbolt.check import MAX_FINDINGS, StructureCheck
+from tests.support.etcd.bbolt_structure import check_structure
 from tests.support.samples import golden
 from tests.unit.formats import databases
 from tests.unit.formats.pages import branch_page, bucket_header, file_of, freelist_page, inline_bucket, leaf_page

@@ -10,7 +10,8 @@ import pytest
 
 from backstay.errors import FormatError
 from backstay.formats import mvcc, schema
-from backstay.formats.bbolt import Database, check_structure, layout, open_database
+from backstay.formats.bbolt import Database, layout, open_database
+from tests.support.etcd.bbolt_structure import check_structure
 from tests.support.samples import golden
 from tests.unit.formats import databases
 from tests.unit.formats.pages import branch_page, bucket_header, file_of, inline_bucket, leaf_page

@@ -12,10 +12,11 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats import hashkv, mvcc, schema
-from backstay.formats.bbolt import Database, check_structure, open_database
+from backstay.formats.bbolt import Database, open_database
 from backstay.formats.hashkv import RecordPage
 from backstay.formats.record_scan import KeyspaceSurvey
 from backstay.text.values import Revision
+from tests.support.etcd.bbolt_structure import check_structure
 from tests.support.etcd.ranges import range_at
 from tests.support.samples import golden
 

@@ -13,8 +13,8 @@ import pytest
 
 from backstay import errors
 from backstay.formats import protowire
-from backstay.kube.encryption import LocalKeys, label_of, plugin_at, read_configuration, read_local_keys
-from backstay.kube.encryption.kms import KmsProvider, Wrapped, read_encrypted_object
+from backstay.kube.encryption import label_of, plugin_at, read_configuration, read_local_keys
+from backstay.kube.encryption.kms import KmsProvider, LocalKeys, Wrapped, read_encrypted_object
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
 from backstay.kube.encryption.secretbox import open_box, seal_box
 from backstay.kube.values import Problem

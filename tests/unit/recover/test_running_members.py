@@ -17,8 +17,9 @@ from backstay.errors import BackstayError
 from backstay.etcd.health import EndpointHealth
 from backstay.formats.membership import Member
 from backstay.host import LocalHost
-from backstay.recover import RecoverOptions, gather_facts, refuse_healthy, refuse_unasked
+from backstay.recover import RecoverOptions, gather_facts, refuse_unasked
 from backstay.recover.bootstrap import facts as own_member
+from backstay.recover.bootstrap.facts import refuse_healthy
 from backstay.recover.bootstrap.old_cluster import present_store, who_runs
 from backstay.telemetry import SilentProgress
 from backstay.text.values import MemberId

@@ -32,6 +32,7 @@ from backstay.store.engine import EngineOptions
 from backstay.store.loader import load_state
 from backstay.store.request_errors import Refused
 from backstay.text.values import Revision
+from tests.support.etcd.bbolt_structure import check_structure
 from tests.unit.server.served import NotingTransport
 from tests.unit.store.engine.engines import HandClock
 
@@ -183,7 +184,7 @@ def test_concurrent_snapshots_do_not_block_each_other(running: RunningStore) -> 
     for start, rest, revision in zip(begun, (first, second), (2_001, 2_002), strict=True):
         content = b"".join(rpc.SnapshotResponse.FromString(body).blob for body in (start, *rest))[:-32]
         database = bbolt.open_database(content)
-        assert not bbolt.check_structure(database)
+        assert not check_structure(database)
         assert load_state(database).revision == revision
 
 
@@ -241,7 +242,7 @@ def test_a_snapshot_is_whole_after_a_checkpoint_that_replaced_the_file_and_then_
     content = b"".join(pieces)
     assert len(content) == size
     database = bbolt.open_database(content)
-    assert not bbolt.check_structure(database)
+    assert not check_structure(database)
     assert [item.value for item in load_state(database).read_all(keys)] == [b"new"] * len(keys)
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.snapshot.restore import check_advertised, new_cluster
-from backstay.snapshot.restore.members import check_names_for_directories
+from backstay.snapshot.restore import new_cluster
+from backstay.snapshot.restore.members import check_advertised, check_names_for_directories
 from backstay.text.values import hex_id
 
 THREE = "a=http://127.0.0.1:20031,b=http://127.0.0.1:20041,c=http://127.0.0.1:20051"

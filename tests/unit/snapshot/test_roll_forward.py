@@ -27,7 +27,8 @@ from backstay.formats.requests import (
 from backstay.formats.schema import AlarmType
 from backstay.snapshot import roll_forward
 from backstay.snapshot.opened import open_directory, open_file
-from backstay.snapshot.roll_forward import Ending, RollForward
+from backstay.snapshot.roll_forward import RollForward
+from backstay.snapshot.roll_forward.report import Ending
 from backstay.store.durable.open import check_store
 from backstay.text.values import Revision
 from tests.support.etcd.small_member import SmallMember
@@ -43,7 +44,7 @@ def rolled(backup: Path, directory: Path, member: SmallMember | None = None, **o
     target = directory.with_name(f"{directory.name}-{len(list(directory.parent.iterdir()))}.db")
     with open_file(backup) as store, roll_forward.open_log(directory) as log:
         try:
-            report = roll_forward.save(store, log, target, disk=LocalDisk(), **options)
+            report = save(store, log, target, disk=LocalDisk(), **options)
         except errors.BackstayError:
             assert not list(target.parent.glob(f"{target.name}*"))
             raise

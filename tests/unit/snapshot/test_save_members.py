@@ -16,8 +16,8 @@ from backstay.errors.findings import Severity
 from backstay.etcd.messages.results import HashKV
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.inspect import inspect_database
-from backstay.snapshot.save import HashSource, SaveReport, Verdict, save, saved_without_name
-from backstay.snapshot.save.hash_check import answers_only_of
+from backstay.snapshot.save import SaveReport, Verdict, save, saved_without_name
+from backstay.snapshot.save.hash_check import HashSource, answers_only_of
 from backstay.telemetry import SilentProgress
 from backstay.text.values import Revision
 from tests.support.backups.snapshot_saves import OTHER_ID, SteppingClock, answering, content_of, source_of

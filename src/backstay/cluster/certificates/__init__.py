@@ -12,7 +12,7 @@ a new plan.
 
 from backstay.cluster.certificates.generate import Algorithm
 from backstay.cluster.certificates.layout import AUTHORITY, KINDS, CertificateKind, TlsFiles, files_for
-from backstay.cluster.certificates.plan import Action, PkiOptions, PkiPlan, PlannedCertificate, make_plan
+from backstay.cluster.certificates.plan import Action, PkiOptions, PkiPlan, make_plan
 from backstay.cluster.certificates.write import write_certificates
 
 __all__ = [
@@ -23,12 +23,8 @@ __all__ = [
     "CertificateKind",
     "PkiOptions",
     "PkiPlan",
-    "PkiWish",
-    "PlannedCertificate",
     "TlsFiles",
     "files_for",
     "make_plan",
     "write_certificates",
 ]
-
-PkiWish = PkiOptions  # the released name

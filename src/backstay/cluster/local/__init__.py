@@ -16,34 +16,21 @@ down             ends the processes, and with `purge` removes the files
 All members share one machine, so this is not high availability; otherwise the cluster is a real etcd cluster.
 """
 
-from backstay.cluster.local.cluster_json import LocalCluster, LocalMember, Origin, load_cluster
+from backstay.cluster.local.cluster_json import load_cluster
 from backstay.cluster.local.down import DownPlan, DownReport, plan_down, take_down
-from backstay.cluster.local.fault_injection import (
-    BreakPlan,
-    BreakReport,
-    break_member,
-    plan_empty,
-    plan_kill,
-    report_of,
-)
+from backstay.cluster.local.fault_injection import BreakReport, break_member, plan_empty, plan_kill, report_of
 from backstay.cluster.local.plan import UpOptions, UpPlan, plan_up
-from backstay.cluster.local.status import ClusterStatus, MemberReport, cluster_status
+from backstay.cluster.local.status import ClusterStatus, cluster_status
 from backstay.cluster.local.up import UpReport, bring_up
 
 __all__ = [
-    "BreakPlan",
     "BreakReport",
     "ClusterStatus",
     "DownPlan",
     "DownReport",
-    "LocalCluster",
-    "LocalMember",
-    "MemberReport",
-    "Origin",
     "UpOptions",
     "UpPlan",
     "UpReport",
-    "UpWish",
     "break_member",
     "bring_up",
     "cluster_status",
@@ -55,5 +42,3 @@ __all__ = [
     "report_of",
     "take_down",
 ]
-
-UpWish = UpOptions  # the released name

@@ -12,10 +12,5 @@ while it waits for a watch, no event is lost. `tools/async_client.py` generates 
 from __future__ import annotations
 
 from backstay.etcd.asynchronous.client import AsyncClient
-from backstay.etcd.asynchronous.kv import AsyncKV
-from backstay.etcd.asynchronous.lease import AsyncLease
-from backstay.etcd.asynchronous.maintenance import AsyncMaintenance
-from backstay.etcd.asynchronous.snapshot_stream import AsyncSnapshotStream
-from backstay.etcd.asynchronous.watch import AsyncWatcher
 
-__all__ = ["AsyncClient", "AsyncKV", "AsyncLease", "AsyncMaintenance", "AsyncSnapshotStream", "AsyncWatcher"]
+__all__ = ["AsyncClient"]

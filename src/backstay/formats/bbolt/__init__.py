@@ -15,14 +15,13 @@ from backstay.runtime.lazy_imports import lazy_names
 if TYPE_CHECKING:
     from backstay.formats.bbolt.append import Extension, extend
     from backstay.formats.bbolt.appended_bucket import Grown
-    from backstay.formats.bbolt.builder import BuiltFile, build
-    from backstay.formats.bbolt.check import StructureCheck, check_structure
+    from backstay.formats.bbolt.builder import build
+    from backstay.formats.bbolt.check import StructureCheck
     from backstay.formats.bbolt.page_writer import PagePlace, PageWriter, Sink
 
 __all__ = [
     "Bucket",
     "Buffer",
-    "BuiltFile",
     "Database",
     "Elements",
     "Extension",
@@ -34,7 +33,6 @@ __all__ = [
     "Sink",
     "StructureCheck",
     "build",
-    "check_structure",
     "extend",
     "open_database",
 ]
@@ -43,10 +41,8 @@ __all__ = [
 __getattr__ = lazy_names(
     __name__,
     {
-        "BuiltFile": "builder",
         "build": "builder",
         "StructureCheck": "check",
-        "check_structure": "check",
         "Extension": "append",
         "extend": "append",
         "Grown": "appended_bucket",

@@ -305,14 +305,6 @@ def _short(key: bytes) -> str:
     return key[:_SHOWN_BYTES].hex() + ("..." if len(key) > _SHOWN_BYTES else "")
 
 
-def check_structure(database: Database) -> list[Finding]:
-    """Every structural finding of `database`."""
-    check = StructureCheck(database)
-    for _ in check.walk():
-        pass
-    return check.findings
-
-
 # --- the free list ---
 #
 # Compares the stored list of free pages with the pages that are in use.

@@ -14,7 +14,7 @@ from backstay.formats.wal.layout import (
     follows_a_restore,
     parse_segment_name,
 )
-from backstay.formats.wal.reader import Log, LogEnd, Torn, read_log
+from backstay.formats.wal.reader import Log, LogEnd, read_log
 
 __all__ = [
     "SEGMENT_SIZE",
@@ -25,7 +25,6 @@ __all__ = [
     "Segment",
     "SegmentName",
     "SnapshotRecord",
-    "Torn",
     "follows_a_restore",
     "parse_segment_name",
     "read_log",

@@ -18,7 +18,6 @@ from backstay.host.discovery.installation import (
     InstallationKind,
     K0sController,
     KubernetesServer,
-    StaticPod,
 )
 from backstay.host.discovery.search import discover
 
@@ -31,6 +30,5 @@ __all__ = [
     "InstallationKind",
     "K0sController",
     "KubernetesServer",
-    "StaticPod",
     "discover",
 ]

@@ -10,6 +10,6 @@ Each thread has one connection. `watchdog` has a client that gives up early if t
 
 from backstay.kube.api_server.api_discovery import Endpoint, Served
 from backstay.kube.api_server.client import Answer, ApiServer
-from backstay.kube.api_server.kubeconfig import Access, read_access
+from backstay.kube.api_server.kubeconfig import read_access
 
-__all__ = ["Access", "Answer", "ApiServer", "Endpoint", "Served", "read_access"]
+__all__ = ["Answer", "ApiServer", "Endpoint", "Served", "read_access"]

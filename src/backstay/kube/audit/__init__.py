@@ -10,6 +10,6 @@ encryption configuration, the release that will read the data, and the time. Onl
 """
 
 from backstay.kube.audit.audit import Audit, Terms
-from backstay.kube.audit.key_rotation import Remedy, encryption_remedy
+from backstay.kube.audit.key_rotation import encryption_remedy
 
-__all__ = ["Audit", "Remedy", "Terms", "encryption_remedy"]
+__all__ = ["Audit", "Terms", "encryption_remedy"]

@@ -7,6 +7,6 @@ An unknown type is shown by field numbers, with its metadata decoded. Damage bec
 """
 
 from backstay.kube.decode.object_decoder import ObjectDecoder
-from backstay.kube.decode.value import Decoded, ValueDecoder
+from backstay.kube.decode.value import ValueDecoder
 
-__all__ = ["Decoded", "ObjectDecoder", "ValueDecoder"]
+__all__ = ["ObjectDecoder", "ValueDecoder"]

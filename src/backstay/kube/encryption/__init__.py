@@ -12,7 +12,7 @@
 
 from backstay.kube.encryption.configuration import read_configuration
 from backstay.kube.encryption.decryption import Decryption, label_of
-from backstay.kube.encryption.kms import LocalKeys, read_local_keys
+from backstay.kube.encryption.kms import read_local_keys
 from backstay.kube.encryption.kms_plugin import plugin_at
 
-__all__ = ["Decryption", "LocalKeys", "label_of", "plugin_at", "read_configuration", "read_local_keys"]
+__all__ = ["Decryption", "label_of", "plugin_at", "read_configuration", "read_local_keys"]

@@ -13,6 +13,4 @@ from backstay.kube.export.object_context import ExportContext
 from backstay.kube.export.order import Stage, sort_key, stage_of
 from backstay.kube.export.strip import applicable
 
-__all__ = ["ExportContext", "Left", "Stage", "Surroundings", "applicable", "left_out", "sort_key", "stage_of"]
-
-Surroundings = ExportContext  # the released name
+__all__ = ["ExportContext", "Left", "Stage", "applicable", "left_out", "sort_key", "stage_of"]

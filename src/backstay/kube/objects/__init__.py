@@ -8,6 +8,6 @@
 source.
 """
 
-from backstay.kube.objects.cluster import Choice, Objects, Past, Settings, open_objects
+from backstay.kube.objects.cluster import Choice, Objects, Settings, open_objects
 
-__all__ = ["Choice", "Objects", "Past", "Settings", "open_objects"]
+__all__ = ["Choice", "Objects", "Settings", "open_objects"]

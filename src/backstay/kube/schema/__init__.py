@@ -4,6 +4,6 @@
 table can read the values of every release. The table also contains how each release prints a field.
 """
 
-from backstay.kube.schema.table import Field, Message, Table, message_name, shipped_table
+from backstay.kube.schema.table import Field, Table, message_name, shipped_table
 
-__all__ = ["Field", "Message", "Table", "message_name", "shipped_table"]
+__all__ = ["Field", "Table", "message_name", "shipped_table"]

@@ -13,22 +13,15 @@ talos       a snapshot
 tar_gz      writes the archives
 """
 
-from typing import TYPE_CHECKING
-
-from backstay.moved import names_of
 from backstay.recover.distributions.prepare import distribution_of, plan_join, prepare, stop_command
-from backstay.recover.distributions.procedure import Distribution, DistributionProcedure, JoinProcedure, Step
+from backstay.recover.distributions.procedure import Distribution, DistributionProcedure, Step
 
 __all__ = [
     "Distribution",
     "DistributionProcedure",
-    "JoinProcedure",
     "Step",
     "distribution_of",
     "plan_join",
     "prepare",
     "stop_command",
 ]
-
-if not TYPE_CHECKING:  # type checkers should report the old names as errors
-    __getattr__ = names_of(__name__)

@@ -4,12 +4,6 @@
 """
 
 import os
-from typing import TYPE_CHECKING
-
-from backstay.moved import names_of
-
-if not TYPE_CHECKING:  # type checkers should report the old names as errors
-    __getattr__ = names_of(__name__)
 
 # grpcio reads these variables when it is loaded. Its fork handlers can hang a process that starts programs, and its own log
 # lines would appear on the user's terminal.

@@ -5,6 +5,6 @@ encodes the answer. It must not block: long work runs on other threads, which pa
 """
 
 from backstay.server.handler.handler import StoreHandler
-from backstay.server.handler.host_interface import Hosting, ServedMember, Sizes
+from backstay.server.handler.host_interface import ServedMember, Sizes
 
-__all__ = ["Hosting", "ServedMember", "Sizes", "StoreHandler"]
+__all__ = ["ServedMember", "Sizes", "StoreHandler"]

@@ -7,12 +7,6 @@ Python reads certificate files, checks the names of clients, writes the log and 
 wire, `inbox` gets the batches, and `notices` answers questions of the wire about its clients. `server/grpcio` is the alternative.
 """
 
-from typing import TYPE_CHECKING
-
-from backstay.moved import names_of
 from backstay.server.native.frontend import NativeFrontend
 
 __all__ = ["NativeFrontend"]
-
-if not TYPE_CHECKING:  # type checkers should report the old names as errors
-    __getattr__ = names_of(__name__)

@@ -6,11 +6,8 @@
 `flag_table.py` lists all flags, and which of them are supported.
 """
 
-from typing import TYPE_CHECKING
-
-from backstay.moved import names_of
 from backstay.server.settings.flag_table import FLAGS, GROUPS, RENAMED
-from backstay.server.settings.flag_types import Flag, FlagSupport, FlagType, Given, Group, Notice
+from backstay.server.settings.flag_types import Flag, FlagSupport, FlagType, Given, Notice
 from backstay.server.settings.precedence import gather
 from backstay.server.settings.resolve import Resolved, resolve
 from backstay.server.settings.server_settings import (
@@ -34,21 +31,14 @@ __all__ = [
     "FlagSupport",
     "FlagType",
     "Given",
-    "Group",
     "LogFormat",
     "LogLevel",
     "LogSettings",
     "Notice",
     "Resolved",
     "ServerSettings",
-    "Standing",
     "TlsSettings",
     "Url",
     "gather",
     "resolve",
 ]
-
-if not TYPE_CHECKING:  # type checkers should report the old names as errors
-    __getattr__ = names_of(__name__)
-
-Standing = FlagSupport  # the released name

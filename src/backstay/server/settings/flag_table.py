@@ -1,7 +1,7 @@
 """All flags of etcd 3.7.3, and the flags of etcd 3.4 to 3.6 that may still be in configuration files.
 
-`flag_types.Standing` explains which flags are supported. A test compares names and defaults with the help texts of real etcds. The
-meanings of the flags are short, because `backstay serve --help-all` shows them.
+`flag_types.FlagSupport` explains which flags are supported. A test compares names and defaults with the help texts of real etcds.
+The meanings of the flags are short, because `backstay serve --help-all` shows them.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ detects changes while they are read. `store` has the class `OpenedStore`, and `d
 
 from typing import TYPE_CHECKING, Any
 
-from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, refuse_living, refuse_locked, source_error
+from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, refuse_living, source_error
 from backstay.snapshot.opened.open import lacks_its_log, open_file, open_store
 from backstay.snapshot.opened.store import OpenedStore
 from backstay.snapshot.opened.unpack import Unpacking
@@ -26,7 +26,6 @@ __all__ = [
     "open_file",
     "open_store",
     "refuse_living",
-    "refuse_locked",
     "source_error",
 ]
 

@@ -18,7 +18,7 @@ from backstay.runtime.lazy_imports import lazy_names
 if TYPE_CHECKING:
     from backstay.snapshot.restore.database import RestoreResult
     from backstay.snapshot.restore.directories import is_volume, refuse_occupied_targets
-    from backstay.snapshot.restore.members import Fence, NewCluster, check_advertised, new_cluster
+    from backstay.snapshot.restore.members import Fence, NewCluster, new_cluster
     from backstay.snapshot.restore.plan import DEFAULT_BUMP, Changes, LeaseTreatment, RestorePlan, Target, make_plan
     from backstay.snapshot.restore.source_check import SourceDigest, SourceFacts, examine, open_source
     from backstay.snapshot.restore.write import restore
@@ -34,7 +34,6 @@ __all__ = [
     "SourceDigest",
     "SourceFacts",
     "Target",
-    "check_advertised",
     "examine",
     "is_volume",
     "make_plan",
@@ -53,7 +52,6 @@ __getattr__ = lazy_names(
         "refuse_occupied_targets": "directories",
         "Fence": "members",
         "NewCluster": "members",
-        "check_advertised": "members",
         "new_cluster": "members",
         "DEFAULT_BUMP": "plan",
         "Changes": "plan",

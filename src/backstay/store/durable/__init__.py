@@ -6,16 +6,13 @@ The process may be killed at any moment. Afterwards, backstay and every etcd fro
 
 from backstay.store.durable.checkpoint import adopt, checkpoint, plan_checkpoint, run_checkpoint, snapshot_file
 from backstay.store.durable.create import Founder
-from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
-from backstay.store.durable.journal import Journal
+from backstay.store.durable.disk import LocalStoreDisk
 from backstay.store.durable.open import DurableStore, StoreOptions, check_store, open_store
 
 __all__ = [
     "DurableStore",
     "Founder",
-    "Journal",
     "LocalStoreDisk",
-    "StoreDisk",
     "StoreOptions",
     "adopt",
     "check_store",
