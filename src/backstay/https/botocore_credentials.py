@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import sys
+from datetime import UTC
 from pathlib import Path
 
 import botocore.exceptions
@@ -32,7 +33,7 @@ def find_credentials() -> dict[str, object]:
         "key": frozen.access_key,
         "secret": frozen.secret_key,
         "token": frozen.token or "",
-        "until": until.astimezone().isoformat() if until is not None else "",
+        "until": until.astimezone(UTC).isoformat() if until is not None else "",
         "region": session.get_config_variable("region") or "",
         "method": credentials.method,
         "settings": _address_settings(session),
