@@ -95,9 +95,19 @@ def read_schedule(text: str) -> str:
             if not _PART.fullmatch(part) or not _is_span(part, name, least, most):
                 raise ValueError(f"`{part}` is not a valid {name}: numbers from {least} to {most} are allowed")
     if "7" in fields[4]:  # cron has 0 and 7 for Sunday, Kubernetes only 0
-        weekdays = sorted({number % 7 for number in _numbers(fields[4], *_FIELDS[4])})
-        return " ".join((*fields[:4], ",".join(map(str, weekdays))))
+        return " ".join((*fields[:4], _with_sunday_as_zero(fields[4])))
     return plain
+
+
+def _with_sunday_as_zero(field: str) -> str:
+    """Rewrite a weekday field without the weekday 7.
+
+    A leading `*` is preserved, because it makes cron require both the day and the weekday instead of either.
+    """
+    parts = field.split(",")
+    leading = [parts.pop(0)] if field[0] in "*?" else []
+    weekdays = {number % 7 for part in parts for number in _numbers(part, *_FIELDS[4])}
+    return ",".join((*leading, *map(str, sorted(weekdays))))
 
 
 def interval_of(text: str) -> str:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import date, timedelta
 
 import pytest
 
-from backstay.formats.cron import interval_of, longest_pause, read_schedule
+from backstay.formats.cron import interval_of, longest_pause, parse_cron, read_schedule
 
 
 @pytest.mark.parametrize(
@@ -75,3 +75,11 @@ def test_a_start_before_a_backup_is_due_makes_none() -> None:
 @pytest.mark.parametrize(("typed", "weekdays"), [("7", "0"), ("5-7", "0,5,6"), ("1,7", "0,1")])
 def test_sunday_is_written_as_kubernetes_needs_it(typed: str, weekdays: str) -> None:
     assert read_schedule(f"0 2 * * {typed}") == f"0 2 * * {weekdays}"
+
+
+@pytest.mark.parametrize("weekdays", ["*/7", "*/2,7", "*,5-7", "7,*/2", "1-7/2", "7"])
+def test_rewriting_sunday_preserves_the_days_of_a_schedule(weekdays: str) -> None:
+    cron = parse_cron(f"0 0 1 * {weekdays}")
+    assert cron.is_either == (not weekdays.startswith("*"))
+    assert cron.matches(date(2026, 11, 8)) == cron.is_either  # a Sunday, but not the first of a month
+    assert cron.matches(date(2026, 11, 1))
