@@ -21,6 +21,7 @@ import obstore
 from obstore.exceptions import BaseError
 
 from backstay import errors
+from backstay.blobs.deadline import RequestTimeoutError, each_within, within
 from backstay.blobs.error_responses import Asked, ServiceCodes, code_of, refusal
 from backstay.blobs.interface import (
     CHUNK_BYTES,
@@ -56,6 +57,12 @@ READS_AT_ONCE = 16
 _CONNECT = timedelta(seconds=10)
 _SILENCE = timedelta(minutes=15)  # also the limit for the body of one request: 64 MiB at 0.6 Mbit/s
 _WHOLE = timedelta(hours=12)
+RESPONSE_SECONDS = 20.0
+"""How long to wait for the response to a request without a body. With the retries, a frozen server fails within two minutes."""
+_PAGE_SECONDS = 120.0
+_SLOWEST_BYTES_PER_SECOND = 4096
+"""The share of each of `READS_AT_ONCE` transfers on the slowest supported link."""
+_FAILURES = (BaseError, FileNotFoundError, RequestTimeoutError)
 
 
 class ObjectBlobStore:
@@ -125,8 +132,13 @@ class ObjectBlobStore:
             raise exists(self, name)
         conditional = create_only and self._has_conditions
         try:
-            obstore.put(self._bucket, path, content, mode="create" if conditional else "overwrite", use_multipart=False)
-        except (BaseError, FileNotFoundError) as problem:
+            within(
+                _transfer_seconds(len(content)),
+                lambda: obstore.put(
+                    self._bucket, path, content, mode="create" if conditional else "overwrite", use_multipart=False
+                ),
+            )
+        except _FAILURES as problem:
             error = self._error(problem, name, verb="write")
             if not conditional or error.kind is not errors.STORAGE_UNSUPPORTED:
                 raise error from problem
@@ -153,15 +165,18 @@ class ObjectBlobStore:
                     yield part
 
         try:
-            obstore.put(
-                self._patient_bucket(),
-                path,
-                counted(),
-                use_multipart=True,
-                chunk_size=PART_BYTES,
-                max_concurrency=PARTS_AT_ONCE,
+            within(
+                None,  # the client limits the time of each part
+                lambda: obstore.put(
+                    self._patient_bucket(),
+                    path,
+                    counted(),
+                    use_multipart=True,
+                    chunk_size=PART_BYTES,
+                    max_concurrency=PARTS_AT_ONCE,
+                ),
             )
-        except (BaseError, FileNotFoundError) as problem:
+        except _FAILURES as problem:
             if isinstance(problem, FileNotFoundError) and problem.errno is not None:
                 raise  # the content comes from a local file, which is missing
             raise self._error(problem, name, verb="write") from problem
@@ -184,13 +199,14 @@ class ObjectBlobStore:
         if offset or length is not None:
             options["range"] = {"offset": offset} if length is None else (offset, offset + length)
         try:
-            answer = obstore.get(self._bucket, path, options=options or None)
+            answer = within(RESPONSE_SECONDS, lambda: obstore.get(self._bucket, path, options=options or None))
             first, behind = answer.range
             missing = behind - first
-            for chunk in answer.stream(min_chunk_size=CHUNK_BYTES):
+            seconds = _transfer_seconds(min(missing, CHUNK_BYTES))
+            for chunk in each_within(seconds, answer.stream(min_chunk_size=CHUNK_BYTES)):
                 missing -= len(chunk)
                 yield chunk
-        except (BaseError, FileNotFoundError) as problem:
+        except _FAILURES as problem:
             if code_of(str(problem)) == "InvalidRange" or "Wanted range starting at" in str(problem):
                 return  # `offset` is not before the end of the object, so there is nothing to read
             raise self._error(problem, name) from problem
@@ -199,9 +215,10 @@ class ObjectBlobStore:
             raise errors.STORAGE_BROKEN_OFF.error(f"cannot read `{name}`", where=self.location, why=why)
 
     def stat(self, name: str) -> Blob:
+        path = self._path(name)
         try:
-            found = obstore.head(self._bucket, self._path(name))
-        except (BaseError, FileNotFoundError) as problem:
+            found = within(RESPONSE_SECONDS, lambda: obstore.head(self._bucket, path))
+        except _FAILURES as problem:
             raise self._error(problem, name) from problem
         return self._blob(name, found)
 
@@ -228,25 +245,27 @@ class ObjectBlobStore:
 
     def folders(self, above: str = "") -> Sequence[str]:
         """The names of the folders directly in the folder `above`, each with `above` and a slash before it."""
+        folder = (self._above + above).rstrip("/") or None
         try:
-            found = obstore.list_with_delimiter(self._bucket, (self._above + above).rstrip("/") or None)
-        except (BaseError, FileNotFoundError) as problem:
+            found = within(_PAGE_SECONDS, lambda: obstore.list_with_delimiter(self._bucket, folder))
+        except _FAILURES as problem:
             raise self._error(problem, "") from problem
         return sorted(path.removeprefix(self._above) for path in found["common_prefixes"])
 
     def _objects(self, folder: str, after: str) -> Iterator[tuple[str, int, datetime]]:
         """(path, size, time) of the objects in a folder of the bucket. Those up to the path `after` may be left out."""
         try:
-            for page in obstore.list(self._bucket, folder or None, offset=after or None):
+            for page in each_within(_PAGE_SECONDS, obstore.list(self._bucket, folder or None, offset=after or None)):
                 for found in page:
                     yield found["path"], found["size"], found["last_modified"]
-        except (BaseError, FileNotFoundError) as problem:
+        except _FAILURES as problem:
             raise self._error(problem, "") from problem
 
     def delete(self, name: str) -> None:
+        path = self._path(name)
         try:
-            obstore.delete(self._bucket, self._path(name))
-        except (BaseError, FileNotFoundError) as problem:
+            within(RESPONSE_SECONDS, lambda: obstore.delete(self._bucket, path))
+        except _FAILURES as problem:
             error = self._error(problem, name, verb="delete")
             if error.kind is not errors.BLOB_NOT_FOUND:
                 raise error from problem
@@ -273,8 +292,15 @@ class ObjectBlobStore:
 
     def _error(self, problem: Exception, name: str, *, verb: str = "read") -> errors.BackstayError:
         what = f"cannot {verb} `{name}`" if name else f"cannot list the {self._service.container}"
+        if isinstance(problem, RequestTimeoutError):
+            return errors.STORAGE_UNREACHABLE.error(what, where=self.location, why=str(problem))
         asked = Asked(what, self.location, self._name, name, writing=verb == "write", has_authority=self._has_authority)
         return refusal(problem, self._service, asked)
+
+
+def _transfer_seconds(size: int) -> float:
+    """Return how long the transfer of `size` bytes may take."""
+    return min(RESPONSE_SECONDS + size / _SLOWEST_BYTES_PER_SECOND, _SILENCE.total_seconds())
 
 
 def client_options(
