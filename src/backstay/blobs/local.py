@@ -48,6 +48,7 @@ from backstay.durable.os_errors import RoomRefusedError
 from backstay.durable.pacing import freed_in_steps
 from backstay.durable.room import NOTE_BYTES, grant_room
 from backstay.runtime import file_status
+from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 
 UNTIL = ".until-"
 _MODE = 0o600
@@ -281,6 +282,8 @@ class LocalStore:
             raise self._error(problem, name) from problem
 
     def _error(self, problem: OSError, name: str) -> errors.BackstayError:
+        if is_out_of_memory(problem):
+            return memory_error()
         why, where = problem.strerror or str(problem), self.location
         what = f"cannot read or write `{name}`" if name else "cannot list the directory"
         step = step_for(problem.errno)

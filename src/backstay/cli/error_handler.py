@@ -33,6 +33,7 @@ from backstay.cli.options.shared import UnsupportedOutputFormat, shared_paramete
 from backstay.durable.hints import step_for
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, suggest
+from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 
 
 class EtcdctlFailure(click.ClickException):
@@ -78,6 +79,8 @@ def describe(failure: BaseException) -> BackstayError:
         return errors.INTERRUPTED.error("the command stopped, because you did not answer its question")
     if isinstance(failure, KeyboardInterrupt):
         return errors.INTERRUPTED.error("interrupted", why=str(failure))
+    if is_out_of_memory(failure):
+        return memory_error()
     if isinstance(failure, OSError):
         kind = _KIND_BY_ERRNO.get(failure.errno or 0, errors.INPUT_OUTPUT)
         names = [str(name) for name in (failure.filename, failure.filename2) if name is not None]
@@ -88,10 +91,6 @@ def describe(failure: BaseException) -> BackstayError:
         return errors.USAGE.error(
             f"`{text}` has bytes that are not UTF-8", next_step="type the argument again, or set the terminal to UTF-8"
         )
-    if isinstance(failure, MemoryError):
-        from backstay.cli.out_of_memory import memory_error
-
-        return memory_error()
     return errors.UNEXPECTED.error(
         f"unexpected {type(failure).__name__}", where=_innermost_line(failure), why=str(failure)
     )

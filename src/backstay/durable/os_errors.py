@@ -12,6 +12,7 @@ from backstay import errors
 from backstay.durable.hints import step_for
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.runtime import file_status
+from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 from backstay.text.values import size_text
 
 
@@ -55,6 +56,8 @@ def missing_directory(target: Path) -> errors.BackstayError:
 
 def target_error(problem: OSError, target: Path, *, needed_bytes: int = 0) -> errors.BackstayError:
     """The declared error for an `OSError` while writing `target`; for a full disk it includes `needed_bytes`."""
+    if is_out_of_memory(problem):
+        return memory_error()
     why = problem.strerror or str(problem)
     where, step = str(problem.filename or target), step_for(problem.errno)
     if isinstance(problem, RoomRefusedError):

@@ -18,6 +18,7 @@ from typing import Protocol
 
 from backstay import errors
 from backstay.errors.known_values import with_known_values
+from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 from backstay.telemetry.log import describe_failure
 
 _log = logging.getLogger(__name__)
@@ -79,7 +80,9 @@ def of_all_clusters[Result](jobs: Iterable[Callable[[], Result]]) -> list[Result
 
 def unexpected(defect: Exception) -> errors.BackstayError:
     """Convert an unexpected exception into an error for the report, so that the run continues with the other copies."""
-    problem = errors.UNEXPECTED.error(f"{type(defect).__name__}: {defect}")
+    problem = (
+        memory_error() if is_out_of_memory(defect) else errors.UNEXPECTED.error(f"{type(defect).__name__}: {defect}")
+    )
     problem.__cause__ = defect
     return problem
 

@@ -21,6 +21,7 @@ from backstay.durable.hints import step_for
 from backstay.formats.bbolt import Buffer
 from backstay.runtime import file_status, native
 from backstay.runtime.memory import is_in_memory
+from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 from backstay.snapshot.opened.change_detection import settled, unchanged
 from backstay.snapshot.opened.downloads import shown
 
@@ -217,6 +218,8 @@ def _copy(source: int, target: int, size: int) -> None:
 
 def source_error(problem: OSError, path: Path) -> errors.BackstayError:
     """The declared error for an `OSError` that occurred while `path` was opened or read."""
+    if is_out_of_memory(problem):
+        return memory_error()
     why = problem.strerror or str(problem)
     where, step = str(problem.filename or shown(path)), step_for(problem.errno)
     if problem.errno in (errno.ENOENT, errno.ENOTDIR):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import resource
 from pathlib import Path
 
@@ -11,6 +12,14 @@ from backstay.text.values import size_text
 
 _GROUP = Path("/sys/fs/cgroup/memory.max")
 """The file with the memory limit of a container. It does not exist outside containers."""
+
+
+def is_out_of_memory(failure: BaseException) -> bool:
+    """Check whether `failure` means that memory ran out, although it may name a file that was being mapped or written."""
+    if isinstance(failure, RuntimeError):  # each thread needs address space for its stack
+        is_limited = resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY
+        return is_limited and str(failure) == "can't start new thread"
+    return isinstance(failure, MemoryError) or (isinstance(failure, OSError) and failure.errno == errno.ENOMEM)
 
 
 def memory_error() -> BackstayError:
