@@ -11,6 +11,7 @@ from typing import NamedTuple
 from backstay.host.discovery import HostFiles, Installation
 from backstay.host.discovery.urls import host_of, port_of
 from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
+from backstay.https.tls import Trust, client_context
 
 ANSWER_SECONDS = 3.0
 
@@ -72,15 +73,10 @@ def _try(url: str, etcd: Installation, files: HostFiles) -> FailedHandshake | No
 def _context(etcd: Installation, files: HostFiles) -> ssl.SSLContext:
     """The rules of Go, where those of OpenSSL differ. Raises `OSError`."""
     paths = {flag: files.readable_path(files.host_path(path)) for flag, path in etcd.paths.items() if "peer-" in flag}
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    authority = paths.get("peer-trusted-ca-file")
+    context = client_context(trust=Trust.ANY) if authority is None else client_context(str(authority))
     context.set_ciphers("DEFAULT:@SECLEVEL=0")
     context.hostname_checks_common_name = False
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if "peer-cert-file" in paths:
         context.load_cert_chain(paths["peer-cert-file"], paths.get("peer-key-file"), password="")
-    if "peer-trusted-ca-file" in paths:
-        context.load_verify_locations(paths["peer-trusted-ca-file"])
-    else:
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
     return context

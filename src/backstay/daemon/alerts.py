@@ -17,7 +17,14 @@ from backstay import errors
 from backstay.backups.agent import troubles
 from backstay.backups.agent.alert_delivery import send
 from backstay.backups.agent.alert_formats import Message
-from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, Service, meant_receiver, read_receiver
+from backstay.backups.agent.alert_receivers import (
+    VARIABLE,
+    Receiver,
+    Service,
+    meant_receiver,
+    read_receiver,
+    read_receivers,
+)
 from backstay.backups.agent.alerts import (
     ARCHIVE,
     BACKUPS,
@@ -66,12 +73,9 @@ _HOST_SETTING = re.compile(
 
 def chosen_receivers(configuration: Configuration, environment: Mapping[str, str]) -> tuple[Receiver, ...]:
     """The receiver from the environment variable, else those from backstay.toml. Raises `USAGE`."""
-    return tuple(map(_receiver, (said,) if (said := environment.get(VARIABLE)) else configuration.receivers))
-
-
-def _receiver(said: str) -> Receiver:
+    said = environment.get(VARIABLE, "")
     try:
-        return read_receiver(said)
+        return read_receivers((said,) if said else configuration.receivers)
     except ValueError as problem:
         raise errors.USAGE.error(
             "the address for alerts is invalid", where=VARIABLE, why=str(problem), next_step=meant_receiver(said)

@@ -16,7 +16,8 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.alerts import ETCD, read_etcd_health
-from backstay.backups.agent.etcd_health import ABSENCES, UNREACHABLE, EtcdHealth
+from backstay.backups.agent.backup_times import backup_times
+from backstay.backups.agent.etcd_health import ABSENCES, TIMED_OUT, UNREACHABLE, EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
@@ -94,7 +95,9 @@ class EtcdWatch:
         paths = StateDirectory(self.state).cluster(self.cluster.name)
         history = read_history(paths.etcd_history)
         host = LocalHost(self.root)
-        facts = gather_for_watch(self.reach(), history.samples, host, self.clock)
+        facts = gather_for_watch(
+            self.reach(), history.samples, host, self.clock, backup_times(self.state, self.cluster.name)
+        )
         hashes = compare_members(facts, self.state, self.clock)
         outcome = judge(replace(facts, accepted_codes=self.cluster.accept_warnings), history, hashes)
         with contextlib.suppress(errors.BackstayError):
@@ -134,6 +137,8 @@ def with_answer(trouble: Trouble, answer: EtcdAnswer, told: Sequence[Problem], *
 
 def _silence(answer: EtcdAnswer) -> Problem:
     what = "No member of etcd serves" if answer.is_outage else "etcd does not serve this host"
+    if answer.has_timed_out:
+        what = TIMED_OUT
     return Problem(code=UNREACHABLE, evidence=f"{what} ({answer.evidence})")
 
 
@@ -164,10 +169,13 @@ def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]])
 
     `marked` are the unusual facts of doctor's sheet, with their places. They follow each finding that names no cause.
     """
+    from backstay.doctor.subjects.quorum import TIMEOUT
+
     for code in dict.fromkeys(finding.code for finding in findings):
         first, *others = (finding for finding in findings if finding.code == code)
         more = f"; and {len(others)} more" if others else ""
-        evidence = f"{catalogue()[code].headline} ({first.sentence}{more})"
+        is_timeout = code == UNREACHABLE and all(one.evidence.startswith(TIMEOUT) for one in (first, *others))
+        evidence = f"{TIMED_OUT if is_timeout else catalogue()[code].headline} ({first.sentence}{more})"
         unsaid = [f"{place}: {text}" for place, text in marked if text.strip('"') not in evidence]
         if code in _WITHOUT_CAUSE and unsaid:
             evidence += f". doctor has seen: {'. '.join(unsaid[:_MOST_FACTS])}"

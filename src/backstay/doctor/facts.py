@@ -426,6 +426,8 @@ class Facts:
     """This host's member, and those in the lines of --seen. Empty without such lines."""
     vitals: tuple[Vitals, ...] = ()
     """The vital signs of the members that have answered."""
+    backup_times: tuple[float, ...] | None = None
+    """When the recent backups began; None if the cluster has no change archive."""
     samples: tuple[Sample, ...] = ()
     """What `run` has measured earlier, oldest first."""
 

@@ -18,6 +18,7 @@ from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_sample
 from backstay.doctor.vitals.member import HOUR
 from backstay.errors.findings import Finding, FindingKind, Severity
+from backstay.errors.timeouts import is_timeout
 from backstay.etcd.connection_options import share_an_endpoint
 from backstay.etcd.messages.results import Member
 from backstay.snapshot.hash_history import HashHistory
@@ -117,6 +118,7 @@ def _absences(facts: Facts) -> Iterator[Finding]:
     silent = [
         str(one.endpoint) for one in facts.live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)
     ]
+    late = [str(one.endpoint) for one in facts.live.healths if is_timeout(one.problem)]
     for member in facts.live.members:
         if hex_id(member.member_id) in present or member.is_learner:
             continue
@@ -125,6 +127,8 @@ def _absences(facts: Facts) -> Iterator[Finding]:
             yield quorum.MEMBER_UNREACHABLE.at(subject, f"an etcd of another cluster answers there: cluster {stranger}")
         elif readings:
             yield quorum.MEMBER_UNREACHABLE.at(subject, "it answers neither this host nor the other members")
+        elif share_an_endpoint(late, member.client_urls):
+            yield quorum.MEMBER_UNREACHABLE.at(subject, f"{quorum.TIMEOUT} when this host asked for its status")
         elif not member.client_urls or share_an_endpoint(silent, member.client_urls):
             yield quorum.MEMBER_UNREACHABLE.at(subject, "it does not answer this host")
 

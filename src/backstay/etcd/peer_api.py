@@ -11,7 +11,8 @@ from backstay.errors import FormatError
 from backstay.etcd.connection_options import Credentials
 from backstay.formats.membership import Member, member_from_fields
 from backstay.https.connection import HTTP_FAILURES, http_connection
-from backstay.https.request import LARGEST_ANSWER, client_context
+from backstay.https.request import LARGEST_ANSWER
+from backstay.https.tls import client_context
 
 _SECONDS = 1.5
 _HASH_SECONDS = 10.0

@@ -9,12 +9,12 @@ from __future__ import annotations
 import contextlib
 import math
 import re
-import ssl
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 from pathlib import Path
 
 from backstay.https.connection import HTTP_FAILURES, HttpResponse, http_connection, send_once
+from backstay.https.tls import Trust, client_context
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 
@@ -109,9 +109,7 @@ def describe_answer(status: int, failed: Sequence[str]) -> str:
 
 
 def _ask(port: int, address: str, seconds: float, *, certificate: Path | None, limit: int) -> HttpResponse | None:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default context would load all CAs of the system
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE  # this checks only whether the server runs, not its identity
+    context = client_context(trust=Trust.ANY)  # this checks only whether the server runs, not its identity
     if certificate is not None:
         with contextlib.suppress(OSError):
             context.load_cert_chain(certificate, certificate.with_suffix(".key"))

@@ -10,6 +10,7 @@ from urllib.parse import SplitResult, urlsplit
 
 from backstay.https.connection import HTTP_FAILURES, HttpResponse, http_connection, send_once
 from backstay.https.proxies import Proxy, UnsupportedProxy, proxy_for, proxy_variables
+from backstay.https.tls import client_context
 
 TIMEOUT_SECONDS = 10.0
 LARGEST_ANSWER = 1 << 20
@@ -52,14 +53,6 @@ def exchange(
     if len(response.body) > LARGEST_ANSWER:
         raise NoAnswer("the answer is too long")
     return response
-
-
-def client_context(authority: str = "", authority_pem: str = "") -> ssl.SSLContext:
-    """The TLS settings of a client that trusts the given CAs, or else those of the machine."""
-    trusted = ssl.create_default_context(cafile=authority or None, cadata=authority_pem or None)
-    # Accept CA certificates made with `openssl req -x509`, as Go and curl do.
-    trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    return trusted
 
 
 def _connection(

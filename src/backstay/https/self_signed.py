@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 from cryptography import x509
 
 from backstay.https.proxies import Proxy, tunnel
+from backstay.https.tls import Trust, client_context
 
 CONNECT_SECONDS = 10.0
 _PIECE = 1 << 18
@@ -63,9 +64,7 @@ class Relay:
         self._proxy = proxy
         url = urlsplit(server)
         self._server = (url.hostname or "", url.port or 443)
-        # Not `create_default_context`: newer Pythons reject certificates without some extensions, which self-made ones often lack.
-        self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        self._context.load_verify_locations(cadata=authority_pem.decode("ascii", "replace"))
+        self._context = client_context(authority_pem=authority_pem.decode("ascii", "replace"), trust=Trust.NONE)
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.address = f"http://127.0.0.1:{self._listening.getsockname()[1]}"
         threading.Thread(target=self._accept, name="backstay-relay", daemon=True).start()

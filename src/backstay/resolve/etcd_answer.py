@@ -14,6 +14,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.agent.outage import RUNS_BEFORE_ALERT
 from backstay.config.model import Cluster
+from backstay.errors.timeouts import is_timeout
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.member_addresses import own_urls_first
@@ -42,6 +43,7 @@ class MemberAnswer(NamedTuple):
     member: str
     health: Health
     why: str = ""
+    is_timeout: bool = False
 
     @property
     def serves(self) -> bool:
@@ -82,6 +84,11 @@ class EtcdAnswer(NamedTuple):
         return self.failed_runs >= RUNS_BEFORE_ALERT
 
     @property
+    def has_timed_out(self) -> bool:
+        """Whether every failed request timed out, in which case etcd may only be slow."""
+        return all(answer.is_timeout for answer in (*self.own, *self.members) if not answer.serves)
+
+    @property
     def evidence(self) -> str:
         """The words of each failure."""
         failed = (answer for answer in self.members or self.own if answer.why)
@@ -117,7 +124,8 @@ def _ask_endpoint(options: ConnectionOptions, endpoint: Endpoint) -> MemberAnswe
             status = client.maintenance.status()
     except errors.BackstayError as problem:
         is_hidden = not isinstance(problem, _NO_ANSWER) and _accepts(name)
-        return MemberAnswer(name, Health.HIDDEN if is_hidden else Health.SILENT, problem.why or problem.what)
+        health = Health.HIDDEN if is_hidden else Health.SILENT
+        return MemberAnswer(name, health, problem.why or problem.what, is_timeout(problem))
     if not status.leader:
         return MemberAnswer(name, Health.NO_LEADER, "it has no leader")
     return MemberAnswer(name, Health.HAS_ALARM if status.errors else Health.SERVES)
@@ -133,7 +141,7 @@ def _ask_member(options: ConnectionOptions, member: Member) -> MemberAnswer:
     if urls:
         answer = _ask_endpoint(options, Endpoint.parse(urls[0]))._replace(member=member.name)
     if answer.health is Health.SILENT and any(map(_accepts, member.peer_urls)):
-        return MemberAnswer(member.name, Health.HIDDEN, "only its peer port answers")
+        return MemberAnswer(member.name, Health.HIDDEN, "only its peer port answers", answer.is_timeout)
     return answer
 
 

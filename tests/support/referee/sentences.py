@@ -21,7 +21,9 @@ _ETCD_IS_WELL = re.compile(
     r"The only member is healthy|(?<!No )etcd answers"
 )
 _BACKUPS_ARE_WELL = re.compile(r"The backups are OK")
-_SILENT_MEMBER = re.compile(r"does not answer[^.(]*\(member (cp\d+)\b|\b(cp\d+) (?:has not run since|does not serve)")
+_SILENT_MEMBER = re.compile(
+    r"(?:does not answer|timed out)[^.(]*\(member (cp\d+)\b|\b(cp\d+) (?:has not run since|does not serve)"
+)
 _OTHER_CLUSTER = ": an etcd of another cluster answers there"
 _NO_MEMBER = re.compile(r"[Nn]o member of etcd serv")
 _FULL_DISK = re.compile(r"The disk with etcd's data is full")

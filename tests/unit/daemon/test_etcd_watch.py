@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import socket
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
-from backstay.daemon.etcd_watch import interval_of_looks
+from backstay.backups.agent.problems import Trouble
+from backstay.daemon.etcd_watch import interval_of_looks, with_answer
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.resolve.etcd_answer import EtcdAnswer, _ask_endpoint
 from backstay.snapshot.hash_history import HashHistory
 
 COMPACTION_SECONDS = 300
@@ -35,3 +40,16 @@ def test_the_newest_write_of_a_backup_is_compared_within_twenty_minutes(timer: i
         for last_look in range(0, -COMPACTION_SECONDS, -timer)
     ]
     assert max(delays) <= 20 * 60
+
+
+def test_a_timeout_is_reported_as_a_timeout_and_not_as_a_member_that_is_down() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        options = ConnectionOptions.of([f"http://127.0.0.1:{frozen.getsockname()[1]}"])
+        options = replace(options, dial_timeout_seconds=0.05, command_timeout_seconds=0.05)
+        slow = _ask_endpoint(options, options.endpoints[0])
+    refused = _ask_endpoint(options, options.endpoints[0])
+    evidence = [
+        with_answer(Trouble(), EtcdAnswer([one]), (), is_outage_told=False).pending[0].evidence
+        for one in (slow, refused)
+    ]
+    assert [text.partition(" (")[0] for text in evidence] == ["A request to etcd timed out", "No member of etcd serves"]

@@ -10,7 +10,6 @@ from __future__ import annotations
 import shutil
 import smtplib
 import socket
-import ssl
 import subprocess
 from collections.abc import Callable, Mapping
 from email.message import EmailMessage
@@ -21,7 +20,8 @@ from backstay import __version__, errors
 from backstay.backups.agent.alert_formats import Message, hook_request
 from backstay.backups.agent.alert_receivers import Receiver
 from backstay.https.loopback import is_loopback
-from backstay.https.request import NoAnswer, client_context, exchange
+from backstay.https.request import NoAnswer, exchange
+from backstay.https.tls import Trust, client_context
 from backstay.runtime.child_processes import environment_for
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
@@ -126,7 +126,8 @@ def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment:
             connection.ehlo()
             is_private = is_loopback(host) or isinstance(connection, smtplib.SMTP_SSL)
             if connection.has_extn("starttls") and not is_private:
-                connection.starttls(context=client_context() if user and password else _opportunistic_tls())
+                # Without a password, the email would also be sent in plain text, so any certificate is better (RFC 7435).
+                connection.starttls(context=client_context(trust=Trust.SYSTEM if user and password else Trust.ANY))
                 connection.ehlo()
                 is_private = True
             if user and password:
@@ -134,16 +135,13 @@ def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment:
                     raise _unsent_error(receiver, f"{host} does not offer TLS, so the password was not sent")
                 connection.login(user, password)
             connection.send_message(mail)
+    except smtplib.SMTPRecipientsRefused as problem:
+        replies = (f"{code} {reply.decode(errors='replace')}" for code, reply in problem.recipients.values())
+        raise _unsent_error(
+            receiver, f"the mail server {server} rejected the address: {'; '.join(replies)}"
+        ) from problem
     except (OSError, smtplib.SMTPException, ValueError) as problem:
         raise _unsent_error(receiver, f"the mail server {server} did not accept the message: {problem}") from problem
-
-
-def _opportunistic_tls() -> ssl.SSLContext:
-    """Without a password, the mail would also go to a server without TLS. So any certificate is better than none (RFC 7435)."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    return context
 
 
 def _connect(host: str, port: int) -> smtplib.SMTP:

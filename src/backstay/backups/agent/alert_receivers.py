@@ -1,6 +1,6 @@
 """Parses `alert` of backstay.toml: who is told when backups fail.
 
-    ops@example.org                              a mail; several addresses have commas between them
+    ops@example.org                              a mail; each of several comma-separated addresses is a separate receiver
     ops@example.org?smtp=mail.example.org:587    a mail through that server; `from=etcd@example.org` sets the sender
     https://hooks.example.org/services/T0/B1     a web hook: a POST with JSON that Slack, Mattermost, Teams and Discord show
     https://ntfy.sh/TOPIC                        a `Service`; if its address does not show which: ntfy+https://push.example.org/TOPIC
@@ -14,6 +14,8 @@ from __future__ import annotations
 import hashlib
 import re
 import shlex
+from collections.abc import Iterable
+from dataclasses import replace
 from enum import Enum
 from urllib.parse import unquote, urlsplit
 
@@ -93,6 +95,16 @@ def read_receiver(text: str) -> Receiver:
     if not all(name in patterns and re.fullmatch(patterns[name], value) for name, value in options.items()):
         raise ValueError("only `?smtp=HOST:PORT&from=ADDRESS`, or one of the two, can follow a mail address")
     return Receiver(mail=found["address"], server=options.get("smtp", ""), sender=options.get("from", ""))
+
+
+def read_receivers(settings: Iterable[str]) -> tuple[Receiver, ...]:
+    """Parse the settings into one receiver for each address, because a mail server can reject any of them separately.
+
+    Raises `ValueError` with the reason.
+    """
+    parsed = map(read_receiver, settings)
+    separate = (replace(one, mail=address.strip()) for one in parsed for address in one.mail.split(","))
+    return tuple(dict.fromkeys(separate))
 
 
 def _service(named: str | None, address: str) -> Service:

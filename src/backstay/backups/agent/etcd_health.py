@@ -15,6 +15,8 @@ _BELIEVED_FOR = timedelta(minutes=30)
 UNREACHABLE = "member-unreachable"
 ABSENCES = frozenset({UNREACHABLE, "no-leader"})
 """The codes of doctor's findings about a member that does not serve."""
+TIMED_OUT = "A request to etcd timed out"
+"""The beginning of the evidence of an `UNREACHABLE` problem if the member may only be slow."""
 _OUTAGES = ABSENCES | {"alarm-nospace", "alarm-corrupt"}
 
 
@@ -35,6 +37,11 @@ class EtcdHealth:
     def has_outage(self) -> bool:
         """Whether a member did not answer, or accepted no writes."""
         return any(problem.code in _OUTAGES for problem in self.seen)
+
+    @property
+    def has_only_timeouts(self) -> bool:
+        """Whether timeouts are the only evidence of the outage."""
+        return all(problem.evidence.startswith(TIMED_OUT) for problem in self.seen if problem.code in _OUTAGES)
 
     def summary(self, now: datetime) -> str:
         """One line for people."""

@@ -7,7 +7,6 @@ and the role. But if an agent does not know the last success of every copy, its 
 from __future__ import annotations
 
 import os
-import ssl
 from base64 import b64encode
 from collections.abc import Iterable
 from pathlib import Path
@@ -16,6 +15,7 @@ from urllib.parse import quote, unquote, urlsplit
 from backstay import errors
 from backstay.durable import Disk, hold_file
 from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
+from backstay.https.tls import client_context
 from backstay.runtime import file_status
 
 PUSH_SECONDS = 10.0
@@ -87,7 +87,7 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
     if parts.username:
         user_info = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
         headers["Authorization"] = "Basic " + b64encode(user_info.encode()).decode()
-    tls = ssl.create_default_context() if parts.scheme == "https" else None
+    tls = client_context() if parts.scheme == "https" else None
     connection = http_connection(host, port, timeout=PUSH_SECONDS, tls=tls)
     where = f"{parts.scheme}://{host}{f':{port}' if port else ''}"
     try:

@@ -64,8 +64,9 @@ def overall_summary(status: ClusterStatus) -> str:
 def beside_backups(status: ClusterStatus) -> str:
     """What is wrong with etcd and the alerts; empty if nothing is."""
     phrases = []
-    if has_outage(status):
-        phrases.append("a member of etcd does not serve")
+    if status.etcd is not None and status.etcd.has_outage:
+        is_timeout = status.etcd.has_only_timeouts
+        phrases.append("a request to etcd timed out" if is_timeout else "a member of etcd does not serve")
     elif status.etcd is not None and status.etcd.seen:
         phrases.append("etcd needs attention")
     if status.undelivered:

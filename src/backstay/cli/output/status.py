@@ -29,6 +29,7 @@ from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.cli.output.times import day, moment, time_cell
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
+from backstay.errors.timeouts import is_timeout
 from backstay.history.events import Event, joined, one_per_event
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.resolve.status.keys_on_host import KEYS_ON_HOST
@@ -274,12 +275,20 @@ def _key_use(copies: Sequence[CopyStatus]) -> str:
 def _row(copy: CopyStatus, *, verbose: bool) -> Sequence[object]:
     name = f"{copy.name} ({copy.place.site})" if copy.place.site else copy.name
     if copy.state is None:
-        return (name, "not on this machine" if copy.is_elsewhere else "does not answer", "?")
+        return (name, _why_unread(copy), "?")
     newest = "-" if copy.state.newest is None else time_cell(copy.state.newest)
     verified = copy.state.verified
     if verified is not None and verified.point != copy.state.point and not verbose:
         return (name, newest, f"an earlier backup, on {day(verified.time)}")
     return (name, newest, _verification(verified, verbose=verbose))
+
+
+def _why_unread(copy: CopyStatus) -> str:
+    if copy.is_elsewhere:
+        return "not on this machine"
+    if isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent):
+        return "not found"
+    return "timed out" if is_timeout(copy.failure) else "cannot be read"
 
 
 def _verification(verified: Verified | None, *, verbose: bool) -> str | Cell:

@@ -91,6 +91,8 @@ class Search:
     upgrade_to: str = ""
     seen: tuple[Survivor, ...] = ()
     takes_vitals: bool = False
+    backup_times: tuple[float, ...] | None = None
+    """When the recent backups began; None if the cluster has no change archive."""
     samples: tuple[Sample, ...] = ()
     accepted_codes: tuple[str, ...] = ()
 
@@ -113,6 +115,7 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
         remembered_members=search.remembered_members,
         former_members=search.former_members,
         samples=search.samples,
+        backup_times=search.backup_times,
         accepted_codes=search.accepted_codes,
     )
     if search.discovery is None:

@@ -174,7 +174,7 @@ def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
             target = target._replace(was_late=was_late)
         if metrics is not None:
             reading, load = metrics
-            periods = tuple(periods_of(facts.samples, target.vitals.id, reading))
+            periods = tuple(periods_of(facts.samples, target.vitals.id, reading, facts.backup_times))
             member = replace(target.vitals, reading=reading, load=load, periods=periods)
             return chosen._replace(vitals=member, was_late=target.was_late or was_late)
     return target._replace(options=target.options.only(target.answered))

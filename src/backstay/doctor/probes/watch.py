@@ -35,11 +35,17 @@ from backstay.text.values import MemberId
 _ALARM = re.compile(r"(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)")
 
 
-def gather_for_watch(options: ConnectionOptions, samples: tuple[Sample, ...], host: Host, clock: Clock) -> Facts:
+def gather_for_watch(
+    options: ConnectionOptions,
+    samples: tuple[Sample, ...],
+    host: Host,
+    clock: Clock,
+    backup_times: tuple[float, ...] | None = None,
+) -> Facts:
     """The facts about the cluster at `options`, and about this host if it runs one of the members."""
     urls = [str(endpoint) for endpoint in options.endpoints]
     live, found = members.ask(options, clock, _statuses), discover(host.root, endpoints=urls)
-    facts = Facts(clock.now(), host.root, options=options, live=live, samples=samples)
+    facts = Facts(clock.now(), host.root, options=options, live=live, samples=samples, backup_times=backup_times)
     installations = found.found or machine.started_by_hand(host)
     if etcd := next((etcd for etcd in installations if _is_member(etcd, urls, live)), None):
         facts = machine.with_installation(facts, replace(found, chosen=etcd), host, clock, stands_by=False)

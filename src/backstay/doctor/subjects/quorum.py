@@ -15,6 +15,7 @@ from backstay.doctor.subjects.process import REFUSALS
 from backstay.doctor.vitals.symptoms import Sign, find_symptoms
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, on_host, suggest
+from backstay.errors.timeouts import is_timeout
 from backstay.etcd.connection_options import Endpoint
 from backstay.host.discovery import Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
@@ -27,6 +28,8 @@ from backstay.verdict.membership import have_equal_hashes, serve_together, servi
 
 LAG_LIMIT = 5000
 
+TIMEOUT = "timed out"
+"""The beginning of the evidence of `MEMBER_UNREACHABLE` if the member may only be slow."""
 MEMBER_UNREACHABLE = declare(
     "member-unreachable",
     Severity.ERROR,
@@ -117,7 +120,8 @@ def members(facts: Facts) -> Iterator[Finding]:
             continue
         has_majority = live is not None and 2 * len(statuses) > len(live.healths)
         kind = MEMBER_UNREACHABLE if status is None else MEMBER_SLOW if status.leader and has_majority else NO_QUORUM
-        found = kind.at(subject, problem.why or problem.what)
+        evidence = problem.why or problem.what
+        found = kind.at(subject, f"{TIMEOUT}: {evidence}" if status is None and is_timeout(problem) else evidence)
         yield replace(found, severity=Severity.WARNING) if status is None and _runs(health.endpoint, facts) else found
     for peer in silent:  # the members of k0s serve only their own hosts
         if facts.serves and not peer.url and peer.name not in _unstarted(facts):

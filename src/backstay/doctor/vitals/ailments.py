@@ -216,7 +216,7 @@ def _is_upkeep(period: Period) -> bool:
     """Whether a backup or a defragmentation explains the slow syncs between two readings. Both slow only a small part."""
     gain = period.gain
     return (
-        bool(gain.snapshots or gain.defragmentations)
+        bool(period.has_backup or gain.defragmentations)
         and 10 * gain.syncs_over_100ms < gain.syncs
         and not period.is_since_start
     )

@@ -45,6 +45,8 @@ class Counters:
     """Changes of the leader, without the one that each start counts."""
     leader_moves: int = 0
     snapshots: int = 0
+    changes: int = 0
+    """Puts and deletions."""
     defragmentations: int = 0
     slow_round_trips: Mapping[str, int] = field(default_factory=dict)
     disconnects: Mapping[str, int] = field(default_factory=dict)
@@ -95,6 +97,13 @@ class Period:
     is_since_start: bool = False
     open_requests: Mapping[str, int] = field(default_factory=dict)
     """So many requests were open at both times."""
+    is_catch_up: bool = False
+    """Whether its snapshots are those from which the change archive reads a backlog, rather than backups."""
+
+    @property
+    def has_backup(self) -> bool:
+        """Whether a backup began in this period."""
+        return bool(self.gain.snapshots) and not self.is_catch_up
 
     @property
     def seconds(self) -> float:
@@ -141,6 +150,7 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
         elections=max(0, metrics.count("etcd_server_leader_changes_seen_total") - 1),
         leader_moves=metrics.count(_CALLS, grpc_method="MoveLeader"),
         snapshots=metrics.count(_CALLS, grpc_method="Snapshot"),
+        changes=metrics.count("etcd_mvcc_put_total") + metrics.count("etcd_mvcc_delete_total"),
         defragmentations=metrics.count("etcd_disk_backend_defrag_duration_seconds_count"),
         slow_round_trips={
             peer: count

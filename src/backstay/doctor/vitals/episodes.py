@@ -75,7 +75,7 @@ def course_of_events(events: Sequence[Event], now: float, members: Sequence[Vita
 
 def course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
     """How something stands that was counted in these `periods`. Only the log says when in a period it happened."""
-    if sum(not period.gain.snapshots for period in periods) >= REPEATS:
+    if sum(not period.has_backup for period in periods) >= REPEATS:
         return Course.REPEATED
     if not periods or member.now - periods[-1].end > JUST_NOW_SECONDS:
         return Course.OVER
@@ -89,10 +89,12 @@ def course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
 def backups_during(events: Sequence[Event], periods: Sequence[Period], members: Sequence[Vitals]) -> str:
     """The end of a sentence that names a member that has sent a snapshot at that time; "" if none has."""
     for member in members:
-        sent = member.events(EventKind.SNAPSHOT)
+        catch_ups = [period for period in member.periods if period.is_catch_up]
+        snapshots = member.events(EventKind.SNAPSHOT)
+        sent = [one for one in snapshots if not any(period.start <= one.time <= period.end for period in catch_ups)]
         if any(0 <= event.time - one.time <= event.seconds + _EPISODE_GAP_SECONDS for event in events for one in sent):
             return f", just after a backup of {member.name} began"
-        saving = [one for one in member.periods if one.gain.snapshots and one.seconds <= _SHORT_PERIOD_SECONDS]
+        saving = [one for one in member.periods if one.has_backup and one.seconds <= _SHORT_PERIOD_SECONDS]
         if any(one.start <= period.start + period.seconds / 2 <= one.end for period in periods for one in saving):
             return f"; a backup of {member.name} ran in these minutes"
     return ""

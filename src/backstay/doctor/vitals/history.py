@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
@@ -26,6 +26,10 @@ FORECAST_SECONDS = 72 * HOUR
 MOST_SAMPLES = 150
 
 _SPACING_SECONDS = 240
+_CATCH_UP_CHANGES = 500
+"""Half of the backlog that the archive reads from a snapshot, because a backlog can span two periods."""
+_BACKUP_LEAD_SECONDS = 30
+"""How long after its recorded start a backup may request its snapshot."""
 _TRENDS = ((HOUR, 3), (6 * HOUR, 3), (24 * HOUR, 3), (KEPT_SECONDS, 2))
 """The spans in which a trend is looked for, and the number of their parts. The last one finds what is added once a day."""
 _FORESIGHT = 8
@@ -84,13 +88,26 @@ def with_sample(samples: Sequence[Sample], new: Sample) -> tuple[Sample, ...]:
     return tuple(sample for sample in recent if sample.time in kept)[-MOST_SAMPLES:]
 
 
-def periods_of(samples: Sequence[Sample], member_id: str, latest: Reading) -> Iterator[Period]:
-    """The periods between all readings of a member, up to the `latest`."""
+def periods_of(
+    samples: Sequence[Sample], member_id: str, latest: Reading, backup_times: Sequence[float] | None = None
+) -> Iterator[Period]:
+    """Yield the periods between all readings of a member, up to the `latest`.
+
+    `backup_times` are the starts of the recent backups of a cluster that has a change archive. None means that there is no archive.
+    """
     stored = (sample.readings[member_id] for sample in samples if member_id in sample.readings)
     earlier = None
     for reading in (*(reading for reading in stored if reading.time < latest.time), latest):
-        yield period_until(reading, earlier)
+        period = period_until(reading, earlier)
+        yield replace(period, is_catch_up=backup_times is not None and _is_catch_up(period, backup_times))
         earlier = reading
+
+
+def _is_catch_up(period: Period, backup_times: Sequence[float]) -> bool:
+    """Check whether the archive explains the snapshots of `period`. etcd's metrics do not show who requested a snapshot."""
+    if not period.gain.snapshots or period.gain.changes < _CATCH_UP_CHANGES:
+        return False
+    return not any(period.start - _BACKUP_LEAD_SECONDS <= time <= period.end for time in backup_times)
 
 
 def forecast(room: Sequence[tuple[float, int]]) -> str:

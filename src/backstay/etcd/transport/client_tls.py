@@ -18,6 +18,7 @@ from backstay import errors
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.credential_files import unreadable
 from backstay.https.pem import Block, blocks_of, tidy_pem
+from backstay.https.tls import Trust, client_context
 from backstay.runtime.clock import Clock
 
 if TYPE_CHECKING:
@@ -45,18 +46,15 @@ def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> 
 
     Raises `CREDENTIALS_UNREADABLE` or `CREDENTIALS_INVALID`, naming the file.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.set_ciphers(_CIPHERS)
-    context.set_alpn_protocols([protocol])
-    # As in Go, the file may contain an intermediate certificate or the server's own certificate instead of a root certificate.
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if credentials.insecure_skip_tls_verify:
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
+        context = client_context(trust=Trust.ANY)
     elif credentials.cacert:
+        context = client_context(trust=Trust.NONE)
         _trust(context, credentials.cacert)
     else:
-        context.load_default_certs()
+        context = client_context()
+    context.set_ciphers(_CIPHERS)
+    context.set_alpn_protocols([protocol])
     if credentials.cert:
         try:
             _identify(context, credentials)

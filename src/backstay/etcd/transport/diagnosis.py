@@ -18,6 +18,7 @@ from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.http2.frames import PREFACE, SETTINGS, settings
 from backstay.etcd.transport import client_tls
 from backstay.etcd.transport.handshake import NoGreeting, connect
+from backstay.https.tls import Trust, client_context
 from backstay.runtime.clock import Clock
 
 _CLIENT_CERTIFICATE_ALERTS = (
@@ -59,7 +60,7 @@ def explain(
         )
     if isinstance(problem.__cause__, TimeoutError):  # a member that starts, hangs or has no processor time
         return errors.ENDPOINT_UNREACHABLE.error(
-            f"{endpoint} does not answer",
+            f"the connection to {endpoint} timed out",
             where=str(endpoint),
             why="the member accepted the connection, but did not answer in time",
             next_step="read etcd's log on that host: the process may be starting, suspended or overloaded",
@@ -100,8 +101,7 @@ def after_answers(problem: errors.BackstayError) -> errors.BackstayError:
 
 def _certificate(endpoint: Endpoint) -> bytes:
     """The server's certificate, even if it is not valid. Raises `OSError`, or `ssl.SSLError` if the TLS handshake fails."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context = client_context(trust=Trust.ANY)
     name = client_tls.server_name(endpoint, Credentials())
     with connect(endpoint, timeouts.PROBE) as plain, context.wrap_socket(plain, server_hostname=name) as secured:
         return secured.getpeercert(binary_form=True) or b""

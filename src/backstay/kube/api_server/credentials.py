@@ -16,6 +16,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from backstay import errors
+from backstay.https.tls import Trust, client_context
 from backstay.kube.api_server.kubeconfig import Access, Plugin
 from backstay.runtime.memory import create_in_memory
 from backstay.runtime.small_files import read_small
@@ -79,12 +80,8 @@ def _token_in(file: str) -> str:
 
 def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
     try:
-        context = ssl.create_default_context(cadata=access.authority or None)
-        if access.authority:  # accept certificates made with `openssl req -x509`, as kubectl does
-            context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        if not access.is_verified:
-            context.check_hostname = False
-            context.verify_mode = ssl.CERT_NONE
+        trust = Trust.SYSTEM if access.is_verified else Trust.ANY
+        context = client_context(authority_pem=access.authority, trust=trust)
         if certificate:
             with _as_file(f"{certificate}\n{key}\n") as file:
                 context.load_cert_chain(file, password=lambda: "")  # without `password`, OpenSSL asks on the terminal

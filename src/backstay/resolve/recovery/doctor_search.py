@@ -11,6 +11,7 @@ from pathlib import Path
 from time import monotonic
 
 from backstay import errors
+from backstay.backups.agent.backup_times import backup_times
 from backstay.backups.create.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
@@ -136,6 +137,7 @@ def search_for(
         samples=read_history(StateDirectory(access.state_directory).cluster(cluster.name).etcd_history).samples
         if cluster
         else (),
+        backup_times=backup_times(access.state_directory, cluster.name) if cluster else None,
         read_breaks=partial(_proven_breaks, cluster, access, host) if cluster else tuple,
         read_released=partial(_ask_copies, cluster, access, host, methodcaller("released")) if cluster else tuple,
         counts_since=partial(_counts_since, cluster, access, host),

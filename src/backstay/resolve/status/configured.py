@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, read_receiver
+from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, read_receivers
 from backstay.backups.agent.alerts import read_etcd_health
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.due import plans_of
@@ -191,7 +191,7 @@ def _receivers(access: Access) -> Iterator[Receiver]:
     addresses = (variable,) if variable else access.configuration.receivers
     for address in addresses:
         with contextlib.suppress(ValueError):  # an invalid address tells nobody
-            yield read_receiver(address)
+            yield from read_receivers([address])
 
 
 def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:

@@ -35,6 +35,8 @@ from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.history.holds import suspicion_finding
+from backstay.testing import Etcd
+from tests.support.backups.timer_hosts import timer_hosts
 from tests.support.services.alert_servers import web_hook
 
 NOW = datetime(2026, 12, 24, 18, 30, tzinfo=UTC)
@@ -140,6 +142,9 @@ class Mailbox(socketserver.StreamRequestHandler):
     def handle(self) -> None:
         self.wfile.write(b"220 test\r\n")
         for line in self.rfile:
+            if line.upper().startswith(b"RCPT") and b"unknown@" in line:
+                self.wfile.write(b"550 no such user\r\n")
+                continue
             if line.upper().startswith(b"DATA"):
                 self.wfile.write(b"354 go on\r\n")
                 self.got.append(b"".join(iter(self.rfile.readline, b".\r\n")).decode())
@@ -174,6 +179,26 @@ def test_a_web_hook_gets_text_that_chats_show(hook: str) -> None:
         send(read_receiver(f"{hook}/broken"), MESSAGE, {})
     assert raised.value.kind is errors.ALERT_UNSENT
     assert "/broken" not in str(raised.value)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("addresses", ["ops@example.org, unknown@example.org", "unknown@example.org,ops@example.org"])
+def test_a_rejected_address_is_reported_and_retried_alone(
+    addresses: str, mail_server: str, etcd: Etcd, tmp_path: Path
+) -> None:
+    with timer_hosts(tmp_path / "hosts") as hosts:
+        hosts.hook = f"{addresses}?smtp={mail_server}"
+        hosts.set_up(["--endpoints", etcd.environment["ETCDCTL_ENDPOINTS"]])
+        tested = hosts.type("config", "check", "--test-alert")
+        assert tested.status == 3
+        assert "sent to ops@example.org\n" in tested.err
+        assert "rejected the address: 550 no such user" in tested.err
+        assert "did not reach unknown@example.org:" in hosts.type("status").out
+
+        Mailbox.got.clear()
+        hosts.config.write_text(hosts.config.read_text() + "a mistake")
+        retries = [hosts.type("run", "--once").err.count("rejected the address") for _ in range(2)]
+        assert (retries, len(Mailbox.got)) == ([1, 1], 1)
 
 
 def test_a_mail_goes_through_the_server_that_is_named(mail_server: str) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backups.agent.alert_receivers import NO_ALERT, VARIABLE, read_receiver
+from backstay.backups.agent.alert_receivers import NO_ALERT, VARIABLE, read_receivers
 from backstay.backups.companions.gaps import gaps, layout_for
 from backstay.backups.companions.paths import KUBELET_INSTANCE
 from backstay.backups.create.init import new_recipient
@@ -311,8 +311,8 @@ def _create(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]], *,
     tell_shared_disk(repositories, host_root(call.environment), call.reporting)
     write_durable(LocalDisk(), setup.file, setup.text.encode(), mode=0o644)  # other users may read it: it has no secret
     setup.credentials.save(call.reporting)
-    for receiver in setup.settings.receivers:
-        send_test(read_receiver(receiver), setup.settings.cluster, setup.access, call.reporting)
+    for receiver in read_receivers(setup.settings.receivers):
+        send_test(receiver, setup.settings.cluster, setup.access, call.reporting)
     return undeletable
 
 

@@ -1,0 +1,21 @@
+"""When the recent backups began, so that the health checks can tell them from the snapshots of the change archive."""
+
+from pathlib import Path
+
+from backstay.backups.agent.journal import RunJournal
+from backstay.backups.archive.status_files import read_reports
+from backstay.durable import LocalDisk
+
+
+def backup_times(state: Path, cluster: str) -> tuple[float, ...] | None:
+    """Return the start times of the backups that this host knows of, including those of other hosts.
+
+    Returns None if this host knows of no change archive, in which case every snapshot is a backup.
+    """
+    reports = read_reports(state, cluster).values()
+    if not reports:
+        return None
+    copies = RunJournal(state, cluster, LocalDisk()).load().copies.values()
+    times = {run.started for copy in copies for run in copy.runs}
+    times.update(time for report in reports for time in report.restarts)
+    return tuple(sorted(time.timestamp() for time in times))
