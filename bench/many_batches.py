@@ -27,7 +27,6 @@ from backstay.repository import object_names
 from backstay.repository.archive.batches import Batch, Sealing, open_batch, write_batch
 from backstay.repository.archive.history import Archived
 from backstay.repository.archive.notes import Notes
-from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.records import StoredRecord, record_of
 from tests.support.backups.followed_cluster import local_place
@@ -50,7 +49,7 @@ def main() -> None:
         key = directory / "operator.key"
         if not key.exists():
             directory.mkdir(exist_ok=True)
-            place = local_place(directory, FORMAT_1)  # which every version of --beside reads
+            place = local_place(directory)
             # Each backup lists the repository, so the batches are moved there at the end.
             _fill(place, directory / "batches", options.days * 24, is_dated=options.dated)
             shutil.copytree(directory / "batches", directory / "place", copy_function=os.rename, dirs_exist_ok=True)

@@ -128,7 +128,6 @@ def test_options_have_the_same_values_shuffled_joined_and_respelled(
 @pytest.mark.parametrize(
     ("spelling", "meaning"),
     [
-        ("status -qfalse", "status --quiet=false"),
         ("status -qf", "status --quiet=false"),
         ("status -q=false", "status --quiet=false"),
         ("status -qtrue", "status --quiet"),

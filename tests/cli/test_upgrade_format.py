@@ -18,9 +18,9 @@ def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
     cli = RepositoryCli(tmp_path, capsys)
     with creating_format_1():
         cli.json("init", cli.place, "--new-identity", cli.key, "--recovery-kit", cli.kit, "--writer", "cp1")
-    for host in ("cp2", "retired"):
-        cli.json("admit", cli.place, "--root-key", cli.kit, "--writer", host, "--state-dir", tmp_path / host)
-    cli.json("revoke", cli.place, "retired", "--root-key", cli.kit)
+        for host in ("cp2", "retired"):
+            cli.json("admit", cli.place, "--root-key", cli.kit, "--writer", host, "--state-dir", tmp_path / host)
+        cli.json("revoke", cli.place, "retired", "--root-key", cli.kit)
     cli.back_up(small_history())
     return cli
 

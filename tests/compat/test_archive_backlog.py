@@ -32,14 +32,11 @@ from backstay.resolve.repositories import Access, opened_repository
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from backstay.snapshot.opened import open_file
-from backstay.sources.selection import Selection
-from backstay.sources.stored import StoredSource
 from backstay.telemetry import SilentReporter
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.etcd.backlog import allocated_bytes, write_revisions
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness.peers import Peer
-from tests.support.samples.released_program import ReleasedProgram
 
 WAYS = pytest.mark.parametrize("way", ["watches", "snapshot"])
 
@@ -267,27 +264,6 @@ def test_after_a_kill_the_next_run_continues_after_the_last_batch(etcd_peer: Pee
             run.send_signal(signal.SIGKILL)
         behind.hosts.timer()
         behind.require_caught_up()
-
-
-@pytest.mark.integration
-@WAYS
-def test_version_0_9_0_restores_the_batches_of_a_backlog(
-    newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
-) -> None:
-    read_by(way, monkeypatch)
-    with started(newest_peer, tmp_path) as behind:
-        behind.write(2400)
-        behind.hosts.timer()
-        behind.require_caught_up()
-        served = behind.client.kv.range(b"/", range_end=b"0")
-        file = tmp_path / "restored.db"
-        with ReleasedProgram("0191edaa", tmp_path / "old", behind.hosts.environment("reader")) as old:
-            assert "0.9.0" in old("--version")
-            old("restore", behind.hosts.root / "near", "--identity", behind.hosts.key, "--to", file)
-    with open_file(file) as store:
-        assert store.revision == served.header.revision
-        restored = [(item.key, item.mod_revision, item.value) for item in StoredSource(store).items(Selection())]
-    assert restored == [(item.key, item.mod_revision, item.value) for item in served.items]
 
 
 def test_a_pause_that_repeats_at_one_revision_is_a_gap(

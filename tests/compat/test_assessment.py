@@ -199,20 +199,6 @@ def test_an_archive_is_not_ok_while_it_is_ahead_of_its_keys(host: AssessedHost) 
     assert not host.json("run", "--once")["due"]
 
 
-@pytest.mark.parametrize("host", ["format 1"], indirect=True)
-def test_a_release_without_assessments_and_this_one_share_their_backups_in_silence(
-    host: AssessedHost, tmp_path: Path
-) -> None:
-    with ReleasedProgram(BEFORE_ASSESSMENTS, tmp_path / "released", host.environment) as released:
-        released("run", "--now")
-        assert (host.warnings(), host.answers("readable")) == ({}, ["unknown"] * 2)
-        assert host.run("run", "--now") == 0, host.out
-        released("status")
-        released("restore", "near", "--to", tmp_path / "new.db", "--companions", tmp_path / "files")
-        released("snapshot", "restore", host.files, "--data-dir", tmp_path / "plain", "--identity", host.key)
-        released("run", "--now")
-
-
 def put(host, items):
     with host.plane.client() as client:
         for key, value in items:

@@ -6,7 +6,6 @@ import json
 import math
 import re
 from collections.abc import Iterator
-from contextlib import nullcontext
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -16,7 +15,6 @@ import pytest
 from backstay import errors
 from backstay.backups.agent.repository_destination import OpenRepositoryCopy
 from backstay.etcd import Client, ConnectionOptions
-from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.console.console_pages import follow
 from tests.support.etcd.etcd_process import EtcdProcess
@@ -66,12 +64,10 @@ def console_pages(hosts: TimerHosts, host: str = "cp1") -> list[str]:
         return [follow(console, page) for page in ("/etcd", "/etcd/changes")]
 
 
-@pytest.mark.parametrize("format", [1, 2])
 def test_three_hosts_save_once_and_tell_once_and_the_command_needs_no_key(
-    hosts: TimerHosts, cluster: Namespaces, format: int
+    hosts: TimerHosts, cluster: Namespaces
 ) -> None:
-    with creating_format_1() if format == 1 else nullcontext():
-        set_up(hosts, cluster, names=THREE)
+    set_up(hosts, cluster, names=THREE)
     planned = hosts.timer()["next_run"]
     cluster.delete("production")
     revision = cluster.client.maintenance.status().header.revision
@@ -340,12 +336,8 @@ def test_yesterday_is_not_the_extra_backup_of_that_day(hosts: TimerHosts, cluste
     assert "production" in hosts.must("kube", "get", source, "ns", "--at", "yesterday", "--identity", hosts.key)
 
 
-@pytest.mark.parametrize("format", [1, 2])
-def test_whoever_gets_an_extra_backup_unasked_is_told_of_the_one_before(
-    hosts: TimerHosts, cluster: Namespaces, format: int
-) -> None:
-    with creating_format_1() if format == 1 else nullcontext():
-        set_up(hosts, cluster)
+def test_whoever_gets_an_extra_backup_unasked_is_told_of_the_one_before(hosts: TimerHosts, cluster: Namespaces) -> None:
+    set_up(hosts, cluster)
     cluster.delete("production")
     hosts.timer()
     (nightly,) = hosts.backups(extra=False)

@@ -1,8 +1,7 @@
-"""The repository of each release goes on in format 2, and no release of format 1 harms it there."""
+"""Golden format 1 repositories accept format 2 documents, both before and after they are upgraded."""
 
 from __future__ import annotations
 
-import json
 import subprocess
 import sys
 from pathlib import Path
@@ -15,28 +14,24 @@ from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.record.segments import read_records
 from backstay.repository.repository import open_repository, sha256_text
-from backstay.runtime.clock import SystemClock
+from backstay.repository.retention.break_holds import open_breaks
+from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.retention_options import ALLOWED, HURRIED
 from tests.support.backups.sample_repository import Cluster, small_history
-from tests.support.commands.repository_cli import RepositoryCli, files_in
-from tests.support.samples.adopted_repository import golden_host, restored_hashes
-from tests.support.samples.released_program import RELEASES, ROOT, ReleasedProgram
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.samples.adopted_repository import DATA, GOLDEN_ARCHIVES, golden_host, restored_hashes
+from tests.support.samples.released_program import ROOT
 
-DATA = ROOT / "tests/data"
 OF_FORMAT_2 = (
     "format-2.tar.xz",
     "replaced-kit.tar.xz",
     "three-hosts-96b878ad.tar.xz",
     "three-hosts-0191edaa.tar.xz",
     "timer-archive-0191edaa.tar.xz",
+    "three-hosts-1e60d5540.tar.xz",
+    "timer-archive-1e60d5540.tar.xz",
 )
-GOLDEN = sorted(
-    path
-    for folder in ("repository", "hosts")
-    for path in (DATA / folder).glob("*.tar.xz")
-    if path.name not in OF_FORMAT_2
-)
-OF_FORMAT_1 = RELEASES[-8:]
+GOLDEN = [path for path in GOLDEN_ARCHIVES if path.name not in OF_FORMAT_2]
 SWEEP = ("--grace", "0", "--allow-many")
 
 
@@ -74,7 +69,7 @@ def test_a_golden_repository_is_switched_copied_repaired_and_swept(
     cluster = small_history()
     copy = tmp_path / "copy"
     copy.mkdir()
-    held, last_of_format_1 = back_up(cli, cluster, 2)
+    held, last_before = back_up(cli, cluster, 2)
     cli.json("hold", "add", cli.place, "--at", held, "--reason", "audit")
     cli.json("copy", cli.place, copy)
     hashes = restored_hashes(cli, cli.place)
@@ -84,14 +79,14 @@ def test_a_golden_repository_is_switched_copied_repaired_and_swept(
     assert meaning(cli, cli.place) == before
     newest = back_up(cli, cluster, 4)[-1]
     after = meaning(cli, cli.place)
-    assert after["without a proof"] == before["without a proof"] - {last_of_format_1} | {newest}
+    assert after["without a proof"] == before["without a proof"] - {last_before} | {newest}
     cli.json("copy", cli.place, copy)
     assert meaning(cli, copy) == after
     copied = restored_hashes(cli, copy)
     assert hashes.items() < copied.items()
 
     for point in read_catalogue(open_repository(LocalStore(cli.place), ())).points:
-        if point.id in (last_of_format_1, newest):
+        if point.id in (last_before, newest):
             (cli.place / point.where).unlink()
             (cli.place / point.runs[-1].name).unlink()
     source = ("--from", cluster.file(tmp_path / "source.db"), "--cluster", "today")
@@ -99,7 +94,7 @@ def test_a_golden_repository_is_switched_copied_repaired_and_swept(
     assert (len(repaired["replaced"]), repaired["written_off"]) == (4, [])
 
     expire(cli)
-    assert last_of_format_1 in cli.json("retention", "sweep", cli.place, *SWEEP, "-i", cli.key)["points"]
+    assert last_before in cli.json("retention", "sweep", cli.place, *SWEEP, "-i", cli.key)["points"]
     kept = restored_hashes(cli, cli.place)
     assert {held, *after["without a proof"]} & hashes.keys() <= kept.keys()
     for point in read_catalogue(open_repository(LocalStore(cli.place), ())).points:
@@ -115,69 +110,50 @@ def test_a_golden_repository_is_switched_copied_repaired_and_swept(
         assert sha256_text((tmp_path / name).read_bytes()[:-32]) == copied[name]
 
 
-@pytest.mark.parametrize("release", OF_FORMAT_1)
-def test_an_earlier_release_refuses_format_2_and_changes_nothing(
-    release: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+def format_of(cli: RepositoryCli) -> int:
+    return open_repository(LocalStore(cli.place), ()).format
+
+
+def test_the_backup_before_a_history_break_survives_pruning_in_a_format_1_repository(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with ReleasedProgram(release, tmp_path / "released", {"HOME": str(tmp_path), "TMPDIR": str(tmp_path)}) as old:
-        for origin in ("new", "switched"):
-            (tmp_path / origin).mkdir()
-            cli = RepositoryCli(tmp_path / origin, capsys)
-            cluster = small_history()
-            if origin == "new":
-                cli.found()
-            else:
-                old("init", cli.place, "--new-identity", cli.key, "--recovery-kit", cli.kit, "--state-dir", cli.state)
-            back_up(cli, cluster, 4)
-            expire(cli)
-            cli.upgrade_format()
-            source = cluster.file(cli.directory / "source.db")
-            restores = [("restore", cli.place, "--to", tmp_path / "old.db", "-i", key) for key in (cli.key, cli.kit)]
-            commands = [
-                *restores,
-                ("retention", "sweep", cli.place, "--grace", "0"),
-                ("backup", cli.place, "--from", source),
-                ("admit", cli.place, "--root-key", cli.kit, "--writer", "old"),
-                ("list", cli.place),
-            ]
-            if release in RELEASES[: RELEASES.index("994594d4")]:
-                commands.append(("repair", cli.place, "--yes", "--from", source))
-            before = files_in(cli.place)
-            for command in commands:
-                old(*command, "--state-dir", cli.state, status=1)
-                assert "repository-newer" in old.err
-            assert files_in(cli.place) == before
+    cli = golden_host(DATA / "repository/format-1.tar.xz", tmp_path, capsys)
+    cluster = small_history()
+    keys = [b"/shop/%d" % number for number in range(300)]
+    for key in keys:
+        cluster.put(key, b"value")
+    _, expiring, held = back_up(cli, cluster, 3)
+    expected = restored_hashes(cli, cli.place)[held]
+    for key in keys:
+        cluster.delete(key)
+    assert cli.run("backup", cli.place, "--from", cluster.file(tmp_path / "emptied.db"), "--cluster", "today") == 3
+    back_up(cli, cluster, 3)
+    expire(cli)
+    assert expiring in cli.json("retention", "sweep", cli.place, *SWEEP, "-i", cli.key)["points"]
 
-        # Even without the document of the switch, a host that has never seen it does not take the last backup that it can read.
-        back_up(cli, cluster, 1)
-        max(cli.place.glob("trust/*")).unlink()
-        for restore in restores:
-            old(*restore, "--state-dir", tmp_path / "spare", status=1)
-        assert not (tmp_path / "old.db").exists()
+    assert format_of(cli) == 1
+    (hold,) = open_breaks(open_repository(LocalStore(cli.place), ()), "today")
+    assert hold.points == (held,)
+    assert cli.run("status", cli.place, "-o", "json") != 0
+    assert "history-break" in cli.out
+    assert restored_hashes(cli, cli.place)[held] == expected
 
 
-def test_the_last_release_of_format_1_reads_the_same_breaks_and_reports(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+def test_admitting_a_host_to_a_format_1_repository_keeps_the_role_of_every_host(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    cli = RepositoryCli(tmp_path, capsys)
-    with ReleasedProgram("888cf94b", tmp_path / "released", {"BACKSTAY_STATE_DIR": str(cli.state)}) as old:
-        old("init", cli.place, "--new-identity", cli.key, "--recovery-kit", cli.kit)
-        back_up(cli, small_history(), 5)
-        assert (
-            cli.run("backup", cli.place, "--from", small_history().file(tmp_path / "back.db"), "--cluster", "today")
-            == 3
-        )
-        now = SystemClock().now()  # both reports must end at the same time
-        monkeypatch.setattr(SystemClock, "now", lambda _: now)
-        old.execute(f"import datetime, backstay.runtime.clock as clock; clock.SystemClock.now = lambda _: {now!r}")
-        old("status", cli.place, status=3)
-        holds = json.loads(old("hold", "list", cli.place, "-o", "json"))
-        (before,) = json.loads(old("report", cli.place, "-o", "json", status=3))
-    cli.upgrade_format()
-    assert cli.json("hold", "list", cli.place) == holds
-    assert cli.run("report", cli.place, "-o", "json") == 3
-    (after,) = json.loads(cli.out)
-    assert after == before
-    assert cli.run("status", cli.place) == 3
-    cli.json("hold", "remove", cli.place, "--reason", "intended")
-    assert cli.json("hold", "list", cli.place) == []
+    cli = golden_host(DATA / "repository/format-1.tar.xz", tmp_path, capsys)
+    back_up(cli, small_history(), 1)
+    with creating_format_1():
+        cli.json("admit", cli.place, "--root-key", cli.kit, "--writer", "vault", "--state-dir", tmp_path / "vault")
+        cli.json("maintainers", cli.place, "vault", "--root-key", cli.kit)
+    before = open_repository(LocalStore(cli.place), ()).trust
+    assert before.format == 1
+    assert [writer.label for writer in before.writers if writer.maintains] == ["vault"]
+
+    cli.json("admit", cli.place, "--root-key", cli.kit, "--writer", "new", "--state-dir", tmp_path / "new")
+
+    *earlier, new = open_repository(LocalStore(cli.place), ()).trust.writers
+    assert tuple(earlier) == before.writers
+    assert (new.label, new.maintains, format_of(cli)) == ("new", False, 2)
+    assert cli.run("retention", "sweep", cli.place) == 7

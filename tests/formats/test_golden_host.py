@@ -82,9 +82,7 @@ def test_roles_come_later_and_cost_nothing(host: GoldenHostCli) -> None:
     admit = ("admit", host.place, "--root-key", host.kit)
     assert host.json(*admit, "--maintainer", "--writer", "vault")["changed"]
     name = ("maintainers", host.place, "vault", "--root-key", host.kit)
-    assert host.run(*name) == 9
-    assert "host, vault" in host.err
-    assert host.json(*name, "--dry-run")["upgrade_first"] == ["host", "vault"]
+    assert not host.json(*name, "--dry-run")["changed"]
     assert {each["label"]: each["maintains"] for each in host.json("maintainers", host.place)} == {
         "host": True, "vault": True,
     }  # fmt: skip

@@ -1,4 +1,4 @@
-"""The kit of every release's repository can be replaced, and the earlier releases then ask for an upgrade."""
+"""The kit of every release's repository can be replaced."""
 
 from __future__ import annotations
 
@@ -10,17 +10,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.backups.sample_repository import small_history
-from tests.support.commands.repository_cli import RepositoryCli, files_in, forget_daily_keys
-from tests.support.samples.adopted_repository import golden_host, restored_hashes
-from tests.support.samples.released_program import RELEASES, ROOT, ReleasedProgram
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.samples.adopted_repository import GOLDEN_ARCHIVES, golden_host, restored_hashes
+from tests.support.samples.released_program import ROOT
 
 REPLACED = ROOT / "tests/data/repository/replaced-kit.tar.xz"
-GOLDEN = sorted(
-    path
-    for folder in ("repository", "hosts")
-    for path in (ROOT / "tests/data" / folder).glob("*.tar.xz")
-    if path != REPLACED
-)
+GOLDEN = [path for path in GOLDEN_ARCHIVES if path != REPLACED]
 
 
 @pytest.mark.parametrize("archive", GOLDEN, ids=lambda path: path.name.removesuffix(".tar.xz"))
@@ -61,28 +56,3 @@ def test_the_golden_replacement_opens_only_with_the_new_keys(
         cli.kit,
     ]
     subprocess.run(reader, check=True, capture_output=True)
-
-
-@pytest.mark.parametrize("release", [RELEASES[0], RELEASES[-1]])
-def test_an_earlier_release_works_with_other_new_keys_and_asks_for_an_upgrade_after_a_new_kit(
-    release: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    (tmp_path / "host").mkdir()
-    cli = RepositoryCli(tmp_path / "host", capsys)
-    snapshot = small_history().file(tmp_path / "a.db")
-    with ReleasedProgram(release, tmp_path, {"BACKSTAY_STATE_DIR": str(cli.state)}) as old:
-        old("init", cli.place, "--new-identity", cli.key, "--recovery-kit", cli.kit)
-        old("backup", cli.place, "--from", snapshot)
-        replace = ("recipient", "replace", cli.place, "--root-key", cli.kit, "--yes")
-        cli.json(*replace, "operator", "--keys", tmp_path / "first")
-        old("backup", cli.place, "--from", snapshot)
-        old("restore", cli.place, "--to", tmp_path / "b.db", "--identity", tmp_path / "first/operator.key")
-
-        cli.json(*replace, "--keys", tmp_path / "second")
-        before = files_in(cli.place)
-        old("backup", cli.place, "--from", snapshot, status=1)
-        assert "repository-newer" in old.err
-        assert files_in(cli.place) == before
-    forget_daily_keys(cli.state)
-    cli.key = tmp_path / "second/recovery-kit.txt"
-    assert len(restored_hashes(cli, cli.place)) == 2

@@ -23,7 +23,7 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from backstay.recover import first_member
-from backstay.recover.first_member import NEVER, RELEASED, Vote, Voter
+from backstay.recover.first_member import NEVER, Vote, Voter
 
 EARLIER, LATER, NOW = 1, 2, 3
 """Times of votes: those that exist, the next one, and the present."""
@@ -46,9 +46,8 @@ class Line(IntEnum):
     """The best line of one host that another one can still use."""
 
     NONE = 0
-    RELEASED = 1
-    OPEN = 2
-    NAMED = 3
+    OPEN = 1
+    NAMED = 2
 
 
 class Host(NamedTuple):
@@ -186,7 +185,7 @@ class Search:
         return tuple(freed)
 
     def votes(self, state: State, number: int, mode: Mode) -> Iterator[tuple[Event, State]]:
-        """The host stands by: for each host that it may, for itself, and for nobody, also as a released version does it."""
+        """The host stands by: for each host that it may, for itself, and for nobody."""
         host = state[number]
         others = [other for other in range(self.count) if other != number]
         choices = [host.bound] if host.bound != NOBODY else [NOBODY, *others]
@@ -194,9 +193,7 @@ class Search:
             yield ("{} stands by for itself", number), changed(state, number, host._replace(mode=mode))
         for chosen in choices:
             for behind in self.clocks(number):
-                yield self.vote(state, number, mode, chosen, behind, is_released=False)
-        if host.bound == NOBODY:
-            yield self.vote(state, number, mode, NOBODY, frozenset(), is_released=True)
+                yield self.vote(state, number, mode, chosen, behind)
 
     def clocks(self, number: int) -> Iterator[frozenset[int]]:
         """The hosts whose last vote has a later time than the vote that this one gives now."""
@@ -207,18 +204,15 @@ class Search:
         for chosen in product((False, True), repeat=len(others)):
             yield frozenset(other for other, is_ahead in zip(others, chosen, strict=True) if is_ahead)
 
-    def vote(
-        self, state: State, number: int, mode: Mode, chosen: int, behind: frozenset[int], *, is_released: bool
-    ) -> tuple[Event, State]:
+    def vote(self, state: State, number: int, mode: Mode, chosen: int, behind: frozenset[int]) -> tuple[Event, State]:
         hosts = []
         for other, each in enumerate(state):
             if other == number:
                 hosts.append(self._after_voting(number, each, mode, chosen, behind))
             else:
-                at = RELEASED if is_released else EARLIER if other in behind else LATER
+                at = EARLIER if other in behind else LATER
                 hosts.append(self._after_reading(other, each, number, mode, chosen, at))
-        text = "{} stands by for {}" + " (released version)" * is_released
-        return (text, number, chosen), tuple(hosts)
+        return ("{} stands by for {}", number, chosen), tuple(hosts)
 
     def after_voting(self, number: int, host: Host, mode: Mode, chosen: int, behind: frozenset[int]) -> Host:
         """The host after its own vote, with the lines that it can still use."""
@@ -235,7 +229,7 @@ class Search:
         voter = self.voter(number, host)
         if host.mode not in (Mode.RUNS, Mode.STANDS) or not self.counts(voter, vote):
             return host
-        line = Line.RELEASED if at == RELEASED else Line.OPEN if chosen == NOBODY else Line.NAMED
+        line = Line.OPEN if chosen == NOBODY else Line.NAMED
         lines = host.lines
         if chosen in (NOBODY, number) and line > lines[author]:
             lines = (*lines[:author], line, *lines[author + 1 :])
@@ -243,7 +237,7 @@ class Search:
         return host._replace(lines=lines, bound=host.bound if is_bound else NOBODY)
 
     def line(self, name: str, other: int, line: Line) -> Vote:
-        return Vote(NAMES[other], name if line is Line.NAMED else "", RELEASED if line is Line.RELEASED else LATER)
+        return Vote(NAMES[other], name if line is Line.NAMED else "", LATER)
 
     def voter(self, number: int, host: Host) -> Voter:
         bound = NAMES[host.bound] if host.bound != NOBODY else ""

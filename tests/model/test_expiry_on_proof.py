@@ -35,9 +35,7 @@ from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.policy.retention.decide import UNCOMPARED, Kept, decide
 from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import DAY, Count, Policy
-from backstay.repository.format_1 import decode_salt, encode_salt
 from backstay.repository.lineage.lineage_ids import lineage_of, sequence_of
-from backstay.repository.lineage.public_facts import PublicFacts
 from backstay.repository.points.source import RecordIndex
 from tests.support.harness.sampling import few
 
@@ -306,8 +304,7 @@ class World:
 
     def commit(self, lineage: str, signer: str, time: datetime, found: Comparison, state: Fingerprint) -> str:
         name = f"{lineage}-{len(self.manifests) + 1}"
-        stored = decode_salt(encode_salt(PublicFacts(found), self.chance.randbytes(32))).comparison
-        self.manifests.append(StoredBackup(name, lineage, signer, time, stored))
+        self.manifests.append(StoredBackup(name, lineage, signer, time, found))
         self.existing[name], self.measures[name] = state, Measures(keys=state.counted_keys)
         return name
 

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
@@ -18,7 +17,7 @@ from tests.support.hosts.kubelet import ControlPlane
 from tests.support.hosts.laptop import Laptop
 from tests.support.hosts.three_hosts import Hosts, killed, recover
 from tests.support.incidents.recoveries import break_database, fill, recovery_on, save
-from tests.support.samples.released_program import RELEASES, ReleasedProgram, source_of
+from tests.support.samples.released_program import RELEASES, source_of
 
 WITH_HOSTS = RELEASES[: RELEASES.index("5e986bcf") + 1]
 """The releases that have `--hosts`, and the diagnostic log."""
@@ -117,25 +116,3 @@ def test_a_release_is_killed_while_it_recovers_all_hosts(
         assert hosts.voters() == ["cp1", "cp2", "cp3"]
         with hosts["cp3"].client() as client:
             assert len(client.kv.range(b"later").items) == (way_out == "--rollback")
-
-
-@pytest.mark.integration
-def test_a_host_goes_back_to_version_0_4_after_a_recovery(newest_peer: Peer, tmp_path: Path) -> None:
-    """As docs/guide/upgrade.md says: the release refuses the newer journal, and works once that is moved aside."""
-    with ControlPlane(tmp_path / "host", newest_peer) as plane:
-        plane.wait_ready()
-        fill(plane, KEYS)
-        snapshot = save(plane, tmp_path / "first.db")
-        break_database(plane)
-        plane.kubelet.go_on()
-        recover(plane, "--from", snapshot)
-        snapshot = save(plane, tmp_path / "second.db")
-        break_database(plane)
-        plane.kubelet.go_on()
-        with ReleasedProgram("5e986bcf", tmp_path / "released", {"BACKSTAY_HOST_ROOT": str(plane.root)}) as old:
-            words = ("recover", "--from", snapshot, "--yes", "-o", "json")
-            old(*words, status=4)
-            assert "unknown field" in old.err
-            plane.path(DIRECTORY).rename(tmp_path / "journals")
-            assert json.loads(old(*words))["keys"] == KEYS
-        assert recover(plane, "--rollback")["restored"] == [str(plane.data)]

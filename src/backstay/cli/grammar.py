@@ -11,7 +11,7 @@ click knows only a part of this. So `read_words` reads the line first, and `for_
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
@@ -19,12 +19,6 @@ from backstay.resolve.connection_options import FALSE_WORDS, TRUE_WORDS
 
 DEFAULT_SECTION = "Options"
 END_OF_OPTIONS = "--"
-
-if TYPE_CHECKING:
-    BooleanType = click.ParamType[bool]
-    TextType = click.ParamType[str]
-else:  # In older supported releases of click, `ParamType` has no type parameter.
-    BooleanType = TextType = click.ParamType
 
 
 class Option(click.Option):
@@ -36,7 +30,7 @@ class Option(click.Option):
         self.setting = setting
 
 
-class GoBoolean(BooleanType):
+class GoBoolean(click.ParamType[bool]):
     """A boolean in the spelling of Go's flags."""
 
     name = "bool"
@@ -162,9 +156,7 @@ def _short_options(letters: str, options: Mapping[str, click.Option], rest: Iter
         if (option := options.get(name)) is None:
             yield UnknownOption(f"-{letters}")
             return
-        # Released versions took `-qfalse`, although pflag does not.
-        is_boolean = isinstance(option, SwitchOption) and attached in (*TRUE_WORDS, *FALSE_WORDS)
-        if attached.startswith("=") or (attached and takes_value(option)) or is_boolean:
+        if attached.startswith("=") or (attached and takes_value(option)):
             yield TypedOption(option, name, attached.removeprefix("="))
             return
         yield _alone(option, name, rest)

@@ -8,7 +8,6 @@ the same target at once, the first one to finish succeeds, and the others get an
     atomic_write            writes whole files and directories with these steps
     replacement             keeps links, owner and mode of a replaced file
     temporary               names for incomplete files
-    legacy_cleanup          removes leftovers of older releases
     state_directory         the paths in the state directory of a host
     notes                   small files that are kept even on a full disk, in `shared_memory`
     os_errors               turns errors of the operating system into declared errors

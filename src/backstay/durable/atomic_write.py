@@ -14,7 +14,6 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable.disk import Buffers, Disk
-from backstay.durable.legacy_cleanup import remove_released_leftover
 from backstay.durable.os_errors import refuse_occupied, translated
 from backstay.durable.replacement import copy_access, replaced_file
 from backstay.durable.temporary import Held, hold_directory, hold_file, is_temporary, remove_leftovers
@@ -169,7 +168,6 @@ def _tidy(final: Path) -> None:
     """Remove leftovers of killed runs beside `final`. If the parent directory is itself incomplete, it has no leftovers."""
     if not is_temporary(final.parent):
         remove_leftovers(final.parent)
-        remove_released_leftover(final)
 
 
 def _publish(disk: Disk, held: Held, final: Path) -> None:

@@ -33,9 +33,7 @@ if TYPE_CHECKING:
     import subprocess
 
 _MARK = ".part-"
-_RELEASED = r"\.backstay-rotate-[a-z0-9_]{8}|backstay-drill-[a-z0-9_]{8}"
-"""Scratch directories of releases up to commit 6084967; their names do not identify the kernel."""
-_NAME = re.compile(rf".*{re.escape(_MARK)}([0-9a-f]{{8}})[0-9a-f]{{8}}|{_RELEASED}", re.DOTALL)
+_NAME = re.compile(rf".*{re.escape(_MARK)}([0-9a-f]{{8}})[0-9a-f]{{8}}", re.DOTALL)
 _LONGEST_NAME = 255
 _STILL_SECONDS = 3600.0
 _own: list[Path] = []

@@ -5,21 +5,6 @@ from __future__ import annotations
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 
-class SnapshotTooSmall(BackstayError):
-    kind = ErrorKind(
-        code="snapshot-too-small",
-        exit_status=ExitStatus.VERIFICATION_FAILED,
-        side=Side.CLUSTER,
-        meaning="The new snapshot is smaller than --min-size. The cluster may have lost its data, or it may be the wrong "
-        "cluster. `snapshot rotate` reports this case under the more general code snapshot-invalid.",
-        next_step="list the keys of the cluster with `sudo backstay keys live`; if the cluster is really that small, lower "
-        "--min-size. The new snapshot was deleted, and all older snapshots were kept",
-    )
-
-
-SNAPSHOT_TOO_SMALL = SnapshotTooSmall.kind
-
-
 class RecipientInvalid(BackstayError):
     kind = ErrorKind(
         code="recipient-invalid",

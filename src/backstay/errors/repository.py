@@ -519,18 +519,3 @@ class LeaseLost(BackstayError):
 
 
 LEASE_LOST = LeaseLost.kind
-
-
-class HostsNotUpgraded(BackstayError):
-    kind = ErrorKind(
-        code="hosts-not-upgraded",
-        exit_status=ExitStatus.REFUSED,
-        side=Side.YOU,
-        meaning="`backstay maintainers` limits which hosts may delete backups. backstay 0.1.0 may be unable to use a "
-        "repository that has such a limit.",
-        next_step="upgrade backstay on every host that uses the repository, including the hosts that only copy it or restore "
-        "from it; then add --hosts-upgraded",
-    )
-
-
-HOSTS_NOT_UPGRADED = HostsNotUpgraded.kind

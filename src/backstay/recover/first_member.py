@@ -17,8 +17,6 @@ VALID_SECONDS = 15 * 60
 """How long a vote is valid."""
 
 NEVER = -1
-RELEASED = 0
-"""Stands for the time of a vote from an earlier release, which printed no time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +50,7 @@ def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
     """The votes that this host may use. By voting, a host gives up all votes that it received before."""
     now = max(now, voter.voted_at)  # after the clocks were set back, new votes are dated after the last recovery
     for vote in votes:
-        is_valid = vote.at == RELEASED or abs(now - vote.at) <= VALID_SECONDS
+        is_valid = abs(now - vote.at) <= VALID_SECONDS
         if is_valid and vote.at > voter.voted_at and not vote.has_founded:
             yield vote
 

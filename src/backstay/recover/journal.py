@@ -4,7 +4,7 @@
       lock                                      held (flock) by the process that works
       20261124T183000Z/journal.jsonl            one JSON object a line; each line is synced before the next step
 
-    {"kind": "plan", "at": "...", "plan": {...}, "additions": {...}}
+    {"kind": "plan", "at": "...", "plan": {...}}
     {"kind": "began", "at": "...", "step": "stop"}
     {"kind": "done", "at": "...", "step": "stop", "seconds": 3.2, "result": {...}}
     {"kind": "failed", "at": "...", "step": "etcd", "why": "..."}
@@ -50,12 +50,6 @@ from backstay.text.typed_json import from_json, to_json
 DIRECTORY = journal_lines.DIRECTORY
 STANDING_BY = "--join URL --founder ID"
 """The options for a host that stands by; the first host's report has the whole command."""
-
-_ADDITIONS = ("unreadable", "has_database", "gives_up_data", "keeps_served_data")
-"""These fields are stored beside the plan. backstay 0.6.0 refuses a plan with an unknown field, and can work without them.
-
-The list is closed: a new fact is a field of the plan itself.
-"""
 
 _PLANS: Mapping[Task, type[HostPlan]] = {
     Task.BOOTSTRAP: bootstrap_plan.RecoverPlan,
@@ -149,14 +143,7 @@ class RecoveryJournal(Journal):
 def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: Task = Task.BOOTSTRAP) -> RecoveryJournal:
     """Create the journal of a new recovery. Raises `TARGET_EXISTS` if another recovery has begun in the same second."""
     named = {} if task is Task.BOOTSTRAP else {"task": task}
-    return RecoveryJournal.create(directory / plan.id, disk, clock, **named, **encode_plan(plan))
-
-
-def encode_plan(plan: object) -> dict[str, Any]:
-    """The fields of a journal's first line that hold `plan`."""
-    fields = to_json(plan)
-    additions = {name: fields.pop(name) for name in _ADDITIONS if name in fields}
-    return {"plan": fields, "additions": additions}
+    return RecoveryJournal.create(directory / plan.id, disk, clock, **named, plan=to_json(plan))
 
 
 def newest(directory: Path, disk: Disk, clock: Clock, data_dir: Path | None = None) -> RecoveryJournal | None:

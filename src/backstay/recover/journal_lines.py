@@ -100,7 +100,7 @@ def read(path: Path) -> list[dict[str, Any]]:
 
 
 def plan_fields(lines: list[dict[str, Any]]) -> dict[str, Any]:
-    """The plan in these lines, with the fields that are stored beside it for the sake of earlier releases."""
+    """Return the plan in these lines. Releases 0.7.0 to 0.10.0 stored four of its fields under `additions`."""
     return {**lines[0]["plan"], **lines[0].get("additions", {})}
 
 

@@ -19,7 +19,7 @@ from backstay.host.control_plane import ETCD
 from backstay.recover import journal_lines
 from backstay.recover.bootstrap.old_cluster import PresentStore, stored
 from backstay.recover.bootstrap.survivors import Survivor
-from backstay.recover.first_member import NEVER, RELEASED, Vote, Voter, bound_to
+from backstay.recover.first_member import NEVER, Vote, Voter, bound_to
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.recover.states import (
     ON_STANDBY,
@@ -85,11 +85,11 @@ def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, 
         Vote(
             host=survivor.name,
             founder=survivor.founder,
-            at=seconds_of(survivor.at) if survivor.at else RELEASED,
+            at=seconds_of(survivor.at),
             has_founded=_has_founded(survivor, known),
         )
         for survivor in survivors
-        if survivor.stands_by or (survivor.at and survivor.founder == survivor.name)
+        if survivor.at and (survivor.stands_by or survivor.founder == survivor.name)
     )
 
 

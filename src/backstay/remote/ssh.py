@@ -168,8 +168,6 @@ class RemoteHost(Closing):
                     self._answer_sudo(failures)
                     failures += 1
         problem = self._unreachable(f"cannot start a session on {self.name}")
-        if b"No such option" in self._stderr:  # a release without --hosts says nothing else
-            raise self._other_version("an earlier release of backstay")
         problem.why = " ".join([*self._greeting.decode(errors="replace").split(), *problem.why.split()])
         raise problem
 

@@ -30,10 +30,10 @@ class Description:
     root: tuple[str, ...]
 
 
-def encode_description(description: Description, root: SigningKey, format: int) -> bytes:
+def encode_description(description: Description, root: SigningKey) -> bytes:
     """The document, signed by the root key."""
     return sign_document(
-        head_of("repository", description.repository, format)
+        head_of("repository", description.repository)
         | {
             "created": time_text(description.created),
             "encryption": description.encryption.value,

@@ -170,10 +170,9 @@ def open_document(values: Mapping[str, Any], kind: str, where: str, repository: 
     return fields
 
 
-def head_of(kind: str, repository: str, format: int) -> dict[str, Any]:
-    """The fields that every document of this `format` has."""
-    head = {"document": kind, "format": format, "repository": repository}
-    return head if format == FORMAT_1 else {**head, "features": []}
+def head_of(kind: str, repository: str) -> dict[str, Any]:
+    """Return the fields that every new document has."""
+    return {"document": kind, "format": NEWEST_FORMAT, "repository": repository, "features": []}
 
 
 def _newer(where: str, why: str) -> errors.BackstayError:

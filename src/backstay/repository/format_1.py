@@ -1,9 +1,7 @@
-"""The places in which format 1 stores the facts that have no field there (docs/formats/format-1.md).
+"""Readers for the facts that format 1 stores without a field of their own (docs/formats/format-1.md).
 
-backstay 0.7.0 and earlier refuse a document with an unknown field. So these facts are in a salt, ids, sentences, and fields
-with another purpose. This module translates both ways, and all other code uses the named fields of format 2.
-
-Add nothing here: a new fact gets a field in format 2, and a repository of format 1 goes without it.
+Format 1 encodes these facts in salts, IDs, message text and fields that have another purpose. This module translates them into
+the named fields of format 2, which all other code uses. New documents are always written in format 2.
 """
 
 from __future__ import annotations
@@ -26,13 +24,13 @@ Values: TypeAlias = Mapping[str, Any]
 
 # Trust documents
 
-TRUST_WITH_ROLES = 2
+_TRUST_WITH_ROLES = 2
 """The `format` of a trust document with `only_backs_up`. Unlike a document of format 2, it has no `features`."""
 
 
 def is_trust_with_roles(values: Values) -> bool:
     """Whether a trust document belongs to format 1, although its `format` is 2."""
-    return values.get("format") == TRUST_WITH_ROLES and "features" not in values
+    return values.get("format") == _TRUST_WITH_ROLES and "features" not in values
 
 
 # Manifests: the salt of the private part
@@ -54,17 +52,6 @@ _ASSESSMENT = struct.Struct(">6sB")
 _COMPARISON = struct.Struct(">10s3s3sB8sI")
 _ANSWERS = (Answer.UNKNOWN, Answer.YES, Answer.NO, Answer.ELSEWHERE)
 _OUTCOMES = (Outcome.CONTINUES, Outcome.BREAK, Outcome.REVERTED, Outcome.NOT_COMPARED, Outcome.REPLACES)
-_HIGHEST_NUMBER = (1 << 24) - 1
-
-
-def encode_salt(facts: PublicFacts, random: bytes) -> bytes:
-    """The `random` salt with the assessment and the comparison in it."""
-    salt = random
-    if facts.assessment != NOT_ASSESSED:
-        salt = _encode_assessment(facts.assessment, salt)
-    if facts.comparison is not None:
-        salt = _encode_comparison(facts.comparison, salt)
-    return salt
 
 
 def decode_salt(salt: bytes) -> PublicFacts:
@@ -72,31 +59,11 @@ def decode_salt(salt: bytes) -> PublicFacts:
     return PublicFacts(comparison=_decode_comparison(salt), assessment=_decode_assessment(salt))
 
 
-def _encode_assessment(assessment: Assessment, salt: bytes) -> bytes:
-    answers = (assessment.current, assessment.readable, assessment.complete)
-    bits = sum(_ANSWERS.index(answer) << 2 * place for place, answer in enumerate(answers))
-    checked = _with_checksum(b"assessment", _ASSESSMENT.pack(salt, bits))
-    return checked + salt[len(checked) :]
-
-
 def _decode_assessment(salt: bytes) -> Assessment:
     if not salt.startswith(_with_checksum(b"assessment", salt[: _ASSESSMENT.size])):
         return NOT_ASSESSED
     _, bits = _ASSESSMENT.unpack_from(salt)
     return Assessment(*(_ANSWERS[bits >> shift & 0b11] for shift in (0, 2, 4)))
-
-
-def _encode_comparison(comparison: Comparison, salt: bytes) -> bytes:
-    lineage, _, sequence = comparison.other.partition("-")
-    packed = _COMPARISON.pack(
-        salt,
-        bytes.fromhex(comparison.series),
-        min(comparison.number, _HIGHEST_NUMBER).to_bytes(3, "big"),
-        _OUTCOMES.index(comparison.outcome) + 1,
-        bytes.fromhex(lineage),
-        int(sequence or 0),
-    )
-    return _with_checksum(b"comparison", packed)
 
 
 def _decode_comparison(salt: bytes) -> Comparison | None:
@@ -116,24 +83,11 @@ def _with_checksum(label: bytes, data: bytes) -> bytes:
 
 # Entries of the record: fields with another purpose
 
-_ENTRY_FIELDS = (
-    "kind", "time", "host", "result", "repository", "subject", "milliseconds", "level", "previous", "made", "promise", "troubles",
-)  # fmt: skip
 _TIMES_OF_RECOVERY = {"restored": "previous", "last_discarded": "made"}
 
 
-def encode_entry(values: Values) -> Values:
-    """An entry of format 2, as format 1 stores it."""
-    stored = {name: values[name] for name in _ENTRY_FIELDS if name in values}
-    if "keys" in values:
-        stored["level"] = f"{values['keys']} keys"
-    if "revision" in values:
-        stored["troubles"] = [*values.get("troubles", ()), {"code": "revision", "cause": str(values["revision"])}]
-    return stored | {place: values[name] for name, place in _TIMES_OF_RECOVERY.items() if name in values}
-
-
 def decode_entry(stored: Values) -> Values:
-    """The reverse of `encode_entry`. The caller checks the fields."""
+    """Translate an audit record entry into the fields of format 2. The caller validates them."""
     values = dict(stored)
     if keys := re.fullmatch(r"([0-9]{1,18}) keys", str(stored.get("level"))):
         values["keys"] = int(keys[1])
@@ -156,15 +110,15 @@ def decode_entry(stored: Values) -> Values:
 _RECOVERED = "the cluster was recovered as member "
 
 
-def break_hold_id(digits: str) -> str:
-    """The id of a hold for a break: the first eight `digits`, and their hash."""
+def _break_hold_id(digits: str) -> str:
+    """Return the ID of a hold for a history break: the first eight `digits`, followed by their hash."""
     head = digits[:8]
     return head + hashlib.sha256(f"break{head}".encode()).hexdigest()[:8]
 
 
 def is_break_hold(hold_id: str) -> bool:
     """Whether the hold with this id is for a break."""
-    return hold_id == break_hold_id(hold_id)
+    return hold_id == _break_hold_id(hold_id)
 
 
 def break_kind(hold_id: str, reason: str) -> BreakKind | None:
@@ -175,16 +129,11 @@ def break_kind(hold_id: str, reason: str) -> BreakKind | None:
 def repeated_hold_id(original: str, point: str) -> str:
     """The id of the hold that repeats the hold `original` for the backup `point`."""
     digits = hashlib.sha256(f"{original} {point}".encode()).hexdigest()[:16]
-    return break_hold_id(digits) if is_break_hold(original) else digits
-
-
-def encode_recovery(member: str) -> str:
-    """The reason with which the recovery that has founded `member` ends a hold."""
-    return _RECOVERED + member
+    return _break_hold_id(digits) if is_break_hold(original) else digits
 
 
 def decode_recovery(reason: str) -> str:
-    """The reverse of `encode_recovery`; empty for another reason."""
+    """Return the member ID in the reason with which a recovery released a hold, or an empty string for any other reason."""
     return reason.removeprefix(_RECOVERED) if reason.startswith(_RECOVERED) else ""
 
 
@@ -198,19 +147,8 @@ _KEYS_BACK = {
 }
 
 
-def encode_release(values: Values) -> Values:
-    """A release of format 2, as format 1 stores it."""
-    stored = {name: values.get(name, "") for name in ("time", "points", "compared_with", "reason")}
-    for name, sentence in _KEYS_BACK.items():
-        if name in values:
-            stored["reason"] = sentence + values[name]
-    if "accepted" in values:
-        stored["reason"] = ACCEPTED + json.dumps(values["accepted"])
-    return stored
-
-
 def decode_release(stored: Values) -> Values:
-    """The reverse of `encode_release`. The caller checks the fields."""
+    """Translate a release into the fields of format 2. The caller validates them."""
     reason = str(stored.get("reason"))
     for name, sentence in _KEYS_BACK.items():
         if reason.startswith(sentence):

@@ -24,7 +24,7 @@ from backstay.errors.suggest import advice
 from backstay.repository import object_names
 from backstay.repository.damage_reports import DamageReports
 from backstay.repository.description import Description, Encryption, decode_description, encode_description
-from backstay.repository.document_fields import NEWEST_FORMAT, head_of
+from backstay.repository.document_fields import head_of
 from backstay.repository.lineage.signature_cache import CheckedManifests
 from backstay.repository.losses import Losses
 from backstay.repository.run.reader import missing
@@ -60,7 +60,6 @@ class Founding:
     writers: tuple[TrustedWriter, ...]
     root: SigningKey
     single_writer: bool = False
-    format: int = NEWEST_FORMAT
     other_roots: tuple[str, ...] = ()
     """Public root keys of other repositories, which count in this one too."""
     has_replaced_root: bool = False
@@ -140,12 +139,12 @@ class Repository:
 
     @property
     def format(self) -> int:
-        """The format of new documents: that of the newest trust document. Older documents keep theirs."""
+        """The format of the newest trust document. New documents have the newest format regardless."""
         return self.trust.format
 
     def head_of(self, kind: str) -> dict[str, Any]:
         """The fields that every new document of this repository has."""
-        return head_of(kind, self.id, self.format)
+        return head_of(kind, self.id)
 
     def add_key(self, key: EpochKey) -> None:
         """Remember the key of the current epoch, so that `key_of` returns it without an identity."""
@@ -286,8 +285,8 @@ def create(
     refuse_occupied(store)
     roots = tuple(dict.fromkeys((founding.root.public, *founding.other_roots)))
     description = Description(entropy(16).hex(), now, founding.encryption, founding.single_writer, roots)
-    trust = Trust(1, now, founding.writers, founding.recipients, format=founding.format)
-    described = encode_description(description, founding.root, founding.format)
+    trust = Trust(1, now, founding.writers, founding.recipients)
+    described = encode_description(description, founding.root)
     if founding.has_replaced_root:
         trust = replace(trust, root=founding.root.public, description=sha256_text(described))
     keep(Repository(store, description, trust, (), KeyServices({})))

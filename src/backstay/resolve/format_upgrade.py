@@ -62,11 +62,11 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
     return plan
 
 
-def upgrade_format(repository: Repository, plan: FormatUpgrade, root: SigningKey, access: Access) -> None:
-    """Carry out `plan`. Raises the errors of `put_trust`.
+def upgrade_format(repository: Repository, root: SigningKey, access: Access) -> None:
+    """Upgrade the repository to the newest format. Raises the errors of `put_trust`.
 
     The document repeats the time of the one before it, so it has the same bytes wherever it is made. Only the host that makes a
     copy knows it as one: if another host switches both the copy and its original, they must still be equal.
     """
-    put_trust(repository, root, now=repository.trust.time, format=plan.after)
+    put_trust(repository, root, now=repository.trust.time)
     remember_trust(access, repository)

@@ -35,7 +35,6 @@ from backstay.repository.archive.history import Archived
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.notes import Notes
 from backstay.repository.archive.timeline import Timeline
-from backstay.repository.document_fields import NEWEST_FORMAT
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.draft import CommittedPoint
 from backstay.repository.points.selection import choose
@@ -55,10 +54,10 @@ QUICK = Intervals(poll=0.1, watch_overdue=0.1, batch=0.4, retry=0.1, between_bac
 REACH_SECONDS = 60.0
 
 
-def local_place(directory: Path, format: int = NEWEST_FORMAT) -> SampleRepository:
+def local_place(directory: Path) -> SampleRepository:
     """A repository on the disk, whose clock is that of this machine, as is that of the follower."""
     (directory / "place").mkdir()
-    return SampleRepository(LocalStore(directory / "place"), spill=directory, format=format)
+    return SampleRepository(LocalStore(directory / "place"), spill=directory)
 
 
 def state_of(repo: SampleRepository, directory: Path, key: SigningKey | None = None) -> WriterState:

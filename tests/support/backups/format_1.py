@@ -1,14 +1,36 @@
-"""Repositories of format 1, which only earlier releases create."""
+"""Empty format 1 repositories, as backstay 0.7.0 created them. Golden data covers the other format 1 documents."""
 
-from __future__ import annotations
-
-from contextlib import AbstractContextManager
-from functools import partial
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
 from unittest import mock
 
-from backstay.repository.repository import Founding
+from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.repository.description import Description, encode_description
+from backstay.repository.trust.documents import Trust, encode_trust
 
 
-def creating_format_1() -> AbstractContextManager[object]:
-    """In this block, the commands of this process create repositories as 0.7.0 does."""
-    return mock.patch("backstay.backups.create.init.Founding", partial(Founding, format=1))
+def _description(description: Description, root: SigningKey) -> bytes:
+    fields = read_document(encode_description(description, root), "description").fields
+    return sign_document({**fields, "format": 1}, root)
+
+
+def _trust(trust: Trust, repository: str, previous: str, root: SigningKey, *_: Any) -> bytes:
+    fields = dict(read_document(encode_trust(trust, repository, previous, root), "trust").fields)
+    del fields["features"]
+    if not trust.has_roles:  # with roles, the document has `format` 2 but no `features`
+        fields["format"] = 1
+        for writer in fields["writers"]:
+            del writer["only_backs_up"]
+    return sign_document(fields, root)
+
+
+@contextmanager
+def creating_format_1() -> Iterator[None]:
+    """Make this process write repository descriptions and trust documents in format 1."""
+    with (
+        mock.patch("backstay.repository.repository.encode_description", _description),
+        mock.patch("backstay.repository.repository.encode_trust", _trust),
+        mock.patch("backstay.repository.trust.update.encode_trust", _trust),
+    ):
+        yield

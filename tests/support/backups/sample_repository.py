@@ -24,7 +24,6 @@ from backstay.formats.hashkv import RecordPage, hash_kv
 from backstay.formats.mvcc import KeyValue, RevisionKey
 from backstay.repository.archive.history import Archived
 from backstay.repository.description import Encryption
-from backstay.repository.document_fields import NEWEST_FORMAT
 from backstay.repository.external_sort import RecordSorter, by_revision
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest
@@ -178,7 +177,6 @@ class SampleRepository:
         seed: int = 1,
         plaintext: bool = False,
         spill: Path | None = None,
-        format: int = NEWEST_FORMAT,
     ) -> None:
         self.clock = SetClock()
         self.store = store if store is not None else MemoryStore(self.clock)
@@ -197,7 +195,6 @@ class SampleRepository:
                 () if plaintext else recipients,
                 (TrustedWriter(self.writer.public, "host"),),
                 self.root,
-                format=format,
             ),
             now=self.now,
             entropy=self.entropy,

@@ -235,8 +235,8 @@ def _export(before: KubernetesObject, after: KubernetesObject) -> None:
 
 def _audit(before: KubernetesObject, after: KubernetesObject) -> None:
     audit = Audit(Terms(datetime(2026, 11, 25, tzinfo=UTC), Release(1, 37), None))
-    audit.add(before)
-    audit.add(after)
+    audit.add(before, before.text.encode())
+    audit.add(after, after.text.encode())
     audit.add_past(after.identity, after.key, 1, after.text.encode())
     "".join(map(str, audit.findings())).encode()
 

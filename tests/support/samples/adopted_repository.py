@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import tarfile
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
+from backstay.blobs.local import LocalStore
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
-from backstay.repository.repository import sha256_text
+from backstay.repository.repository import open_repository, sha256_text
+from tests.support.backups.format_1 import creating_format_1
 from tests.support.commands.repository_cli import RepositoryCli
+
+DATA = Path(__file__).parents[2] / "data"
+GOLDEN_ARCHIVES = sorted(path for folder in ("repository", "hosts") for path in (DATA / folder).glob("*.tar.xz"))
 
 
 def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
-    """A new host that was admitted to a golden repository."""
+    """Admit a new host to a golden repository, without changing the repository's format."""
     golden = directory / "golden"
     with tarfile.open(archive) as packed:
         packed.extractall(golden)
@@ -27,7 +33,9 @@ def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[st
     root = SigningKey(bytes(32))
     replace_root_key(cli.place, root)
     cli.kit.write_text(root.as_text())
-    cli.json("admit", cli.place, "--root-key", cli.kit, "--writer", "today")
+    is_format_1 = open_repository(LocalStore(cli.place), ()).format == 1
+    with creating_format_1() if is_format_1 else nullcontext():
+        cli.json("admit", cli.place, "--root-key", cli.kit, "--writer", "today")
     return cli
 
 

@@ -51,9 +51,9 @@ ENTRIES = (
 )
 
 
-def documented_repository(format: int) -> SampleRepository:
+def documented_repository() -> SampleRepository:
     """The repository, in memory and not encrypted."""
-    repo = SampleRepository(plaintext=True, format=format)
+    repo = SampleRepository(plaintext=True)
     repo.public = PUBLIC
     point = repo.back_up(small_history()).manifest
     opened = repo.repository()
@@ -103,4 +103,4 @@ def documents_in(store: BlobStore) -> dict[str, str]:
 
 
 if __name__ == "__main__":
-    Path(sys.argv[1]).write_text(json.dumps(documents_in(documented_repository(2).store), indent=1) + "\n")
+    Path(sys.argv[1]).write_text(json.dumps(documents_in(documented_repository().store), indent=1) + "\n")

@@ -14,7 +14,6 @@ from pathlib import Path
 from backstay.etcd import Client, ConnectionOptions
 from backstay.host.discovery.manual_start import ManualStart
 from backstay.host.manual import ManualEtcd, save_start
-from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
@@ -86,8 +85,6 @@ def write_hosts(root: Path, copies: list[str]) -> None:
 
 def write(directory: Path) -> None:
     """Fill `directory`, which must be empty."""
-    with creating_format_1():
-        write_hosts(directory / "format-1", ["near", "files"])
     write_hosts(directory / "format-2", ["near", "files"])
     write_hosts(directory / "plain", ["files"])
     save_start(ManualEtcd(START.describe(), START), directory)

@@ -29,6 +29,7 @@ from tests.support.harness.sandbox import REAL_HOME
 
 ROOT = Path(__file__).parents[3]
 RELEASES = (
+    "1e60d5540",
     "0191edaa",
     "96b878ad",
     "888cf94b",

@@ -21,11 +21,9 @@ from backstay.durable import (
     temporary,
     write_durable,
 )
-from backstay.durable.legacy_cleanup import unproven
 from backstay.errors import BackstayError
 
 DISK = LocalDisk()
-HALF_A_DATABASE = bytes(8192) + (2).to_bytes(8, "little") + b"the third page"
 
 
 def fill(final: Path, content: bytes = b"new") -> None:
@@ -78,7 +76,7 @@ def test_the_second_concurrent_writer_of_a_directory_is_refused(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("act", [lambda final: write_durable(DISK, final, b"new"), fill], ids=["file", "directory"])
-def test_a_part_file_is_kept_unless_it_is_proven_to_be_ours(act: Callable[[Path], None], tmp_path: Path) -> None:
+def test_a_part_file_of_another_program_is_kept(act: Callable[[Path], None], tmp_path: Path) -> None:
     (tmp_path / "x.part").write_bytes(b"half of somebody's download")
     act(tmp_path / "x")
     assert (tmp_path / "x.part").read_bytes() == b"half of somebody's download"
@@ -88,7 +86,6 @@ def test_a_part_file_is_kept_unless_it_is_proven_to_be_ours(act: Callable[[Path]
     grow_old(full)
     act(tmp_path / "y")
     assert (full / "member" / "snap" / "db").exists()
-    assert unproven(tmp_path / "y") == full
 
 
 def test_a_link_called_part_is_neither_followed_nor_removed(tmp_path: Path) -> None:
@@ -98,26 +95,6 @@ def test_a_link_called_part_is_neither_followed_nor_removed(tmp_path: Path) -> N
     write_durable(DISK, tmp_path / "f", b"new")
     assert victim.read_bytes() == b"precious"
     assert (tmp_path / "f.part").is_symlink()
-
-
-def test_a_partial_database_of_an_earlier_release_is_removed_once_it_is_idle(tmp_path: Path) -> None:
-    half = tmp_path / "point.db.part"
-    half.write_bytes(HALF_A_DATABASE)
-    half.chmod(0o600)
-    snap = tmp_path / "data.part" / "member" / "snap"
-    snap.mkdir(parents=True)
-    (snap / "db.part").write_bytes(HALF_A_DATABASE)
-    (snap / "db.part").chmod(0o600)
-    write_durable(DISK, tmp_path / "point.db", b"new")
-    fill(tmp_path / "data")
-    assert sorted(os.listdir(tmp_path)) == ["data", "data.part", "point.db", "point.db.part"]
-    for name in ("point.db", "data"):
-        grow_old(tmp_path / f"{name}.part")
-        (tmp_path / name).rename(tmp_path / f"{name}-before")
-    write_durable(DISK, tmp_path / "point.db", b"new")
-    fill(tmp_path / "data")
-    assert not unproven(tmp_path / "point.db")
-    assert not unproven(tmp_path / "data")
 
 
 def test_leftovers_of_killed_runs_are_removed_by_the_next_run(tmp_path: Path) -> None:

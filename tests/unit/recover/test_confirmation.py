@@ -17,7 +17,7 @@ from backstay.history.heads import KnownState
 from backstay.recover import parse_survivor, refuse_unasked, wants_name
 from backstay.recover.bootstrap.old_cluster import PresentStore
 from backstay.recover.bootstrap.survivors import Survivor
-from backstay.recover.first_member import NEVER, RELEASED, VALID_SECONDS, Vote, Voter
+from backstay.recover.first_member import NEVER, VALID_SECONDS, Vote, Voter
 from backstay.recover.sources.choice import NO_OTHER_HOSTS
 from backstay.recover.votes import votes_of
 from backstay.text.values import MemberId, Revision
@@ -142,6 +142,7 @@ def test_only_an_id_that_the_cluster_has_never_had_is_that_of_a_founder(member: 
     """Somebody may have put back a disk from before the last recovery."""
     known = PresentStore(members=(Member(MemberId(0xA), (), "cp2"),), removed=frozenset({MemberId(0xB)}))
     line = f"cp2 member={member} cluster=1 last=2,9 revision=5 hash=1 compacted=-1 data=whole state=bound for=cp1"
+    line += " at=20261124T184827Z"
     (vote,) = votes_of([parse_survivor(line)], known)
     assert vote.has_founded is has_founded
 
@@ -214,10 +215,10 @@ def test_the_reason_why_a_vote_does_not_count_is_named(vote: Vote, fact: str, vo
     assert ("--look" in problem.next_step) == (vote.at <= voted_at), "only this host's line can date a new vote later"
 
 
-def test_a_vote_without_a_time_is_not_called_old() -> None:
-    """Earlier releases printed none."""
-    votes = tuple(Vote(name, "", RELEASED) for name in ALL_GONE)
-    assert f"{VALID_SECONDS // 60} minutes" not in refused(facts(votes=votes)).why
+def test_a_line_without_a_time_is_not_a_vote() -> None:
+    """Such a vote would never expire."""
+    line = "cp2 member=a cluster=1 last=2,9 revision=5 hash=1 compacted=-1 data=whole state=standing-by"
+    assert votes_of([parse_survivor(line)], PresentStore()) == ()
 
 
 def survivor(member: int, index: int, revision: int = 10, founder: str = "") -> Survivor:

@@ -1,21 +1,34 @@
-"""Format 1 keeps its facts in the places where earlier releases look for them."""
+"""Facts that format 1 stores in salts, unrelated fields and message text are still read."""
 
 import random
-from itertools import product
+from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 
-from backstay.formats.assessment import Answer, Assessment
-from backstay.formats.comparison import NOT_COMPARED
+from backstay.formats.assessment import Answer
+from backstay.formats.comparison import Comparison, Outcome
 from backstay.repository import format_1
-from backstay.repository.format_1 import Values, decode_salt, encode_salt
-from backstay.repository.lineage.public_facts import NO_FACTS, PublicFacts
+from backstay.repository.format_1 import Values, decode_salt
+from backstay.repository.lineage.public_facts import NO_FACTS
+from backstay.repository.notes.releases import Release, read_releases
+from tests.support.backups.sample_repository import SampleRepository
+
+GOLDEN = Path(__file__).parents[2] / "data/history"
 
 
-def test_every_assessment_shares_the_salt_with_a_comparison() -> None:
-    for answers in product(Answer, repeat=3):
-        facts = PublicFacts(NOT_COMPARED, Assessment(*answers))
-        assert decode_salt(encode_salt(facts, bytes(range(32)))) == facts
+def test_the_golden_comparisons_are_read() -> None:
+    for outcome, line in zip(Outcome, (GOLDEN / "comparisons.txt").read_text().split(), strict=True):
+        assert decode_salt(bytes.fromhex(line)).comparison == Comparison(outcome, "5d1c9f3a77e2b014-42", "0c5be1", 7)
+    assert decode_salt(bytes(range(32))) == NO_FACTS
+    assert decode_salt(b"") == NO_FACTS
+
+
+def test_the_golden_release_is_read() -> None:
+    repo = SampleRepository()
+    repo.store.put(f"releases/{'0' * 16}", (GOLDEN / "release").read_bytes())
+    release = Release(datetime(2026, 12, 29, tzinfo=UTC), ("5d1c9f3a77e2b014-42",), reason="cp3 was retired")
+    assert list(read_releases(repo.repository())) == [release]
 
 
 def test_the_example_of_the_manual_decodes() -> None:
@@ -38,8 +51,7 @@ def test_the_random_salt_of_an_earlier_release_says_nothing() -> None:
         ({"kind": "backup", "previous": "A"}, {"kind": "backup", "previous": "A"}),
     ],
 )
-def test_an_entry_of_the_record_is_translated_both_ways(named: Values, stored: Values) -> None:
-    assert format_1.encode_entry({**named, "added_later": 1}) == stored
+def test_an_entry_of_the_record_is_translated(named: Values, stored: Values) -> None:
     assert format_1.decode_entry(stored) == named
 
 
@@ -52,7 +64,6 @@ def test_an_entry_of_the_record_is_translated_both_ways(named: Values, stored: V
         ({"reason": "accepted in all repositories: {yes"}, "accepted in all repositories: {yes"),
     ],
 )
-def test_a_release_is_translated_both_ways(named: Values, reason: str) -> None:
+def test_a_release_is_translated(named: Values, reason: str) -> None:
     stored = {"time": "T", "points": ["P"], "compared_with": "", "reason": reason}
-    assert format_1.encode_release({"time": "T", "points": ["P"], "added_later": 1, **named}) == stored
     assert format_1.decode_release(stored) == {**stored, "reason": "", **named}

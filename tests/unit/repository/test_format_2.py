@@ -33,7 +33,7 @@ from backstay.repository.retention.break_holds import (
     recovery_that_released,
     same_holds,
 )
-from backstay.repository.trust.update import put_trust, with_maintainers
+from backstay.repository.trust.update import put_trust
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import BEGIN, SampleRepository, small_history
 from tests.support.backups.signed_documents import resigned
@@ -47,7 +47,7 @@ from tests.support.samples.golden_documents import (
 )
 from tests.support.services.memory_store import MemoryStore
 
-GOLDEN = Path(__file__).parents[2] / "data/repository/format-2-documents.json"
+GOLDEN = Path(__file__).parents[2] / "data/repository"
 each_kind = pytest.mark.parametrize(
     "kind",
     [
@@ -70,7 +70,7 @@ each_kind = pytest.mark.parametrize(
 
 @pytest.fixture
 def repo() -> SampleRepository:
-    return documented_repository(2)
+    return documented_repository()
 
 
 def last_document(repo: SampleRepository, kind: str) -> tuple[str, SigningKey]:
@@ -90,14 +90,22 @@ def add_fields(value: Any) -> None:
             add_fields(item)
 
 
+def golden_repository(format: int) -> SampleRepository:
+    """Load the golden documents of a format. They are signed with the keys that every `SampleRepository` has."""
+    repo = SampleRepository(plaintext=True)
+    repo.store = MemoryStore(repo.clock)
+    for name, text in json.loads((GOLDEN / f"format-{format}-documents.json").read_text()).items():
+        repo.store.put(name, text.encode())
+    return repo
+
+
 def switch(repo: SampleRepository) -> None:
-    put_trust(repo.repository(), repo.root, now=repo.now, format=2)
+    put_trust(repo.repository(), repo.root, now=repo.now)
 
 
-def test_the_golden_documents_keep_their_meaning() -> None:
-    golden = MemoryStore()
-    for name, text in json.loads(GOLDEN.read_text()).items():
-        golden.put(name, text.encode())
+@pytest.mark.parametrize("format", [1, 2])
+def test_the_golden_documents_keep_their_meaning(format: int) -> None:
+    golden = golden_repository(format).store
     assert_every_fact(open_repository(golden, ()))
     assert all(meaning_of(golden).values())
 
@@ -107,12 +115,14 @@ def test_the_kinds_of_breaks_keep_their_stored_names() -> None:
     assert {kind.code for kind in BreakKind} == stored
 
 
-@pytest.mark.parametrize(("format", "is_switched"), [(1, False), (1, True), (2, False)])
-def test_every_fact_is_read_as_it_was_written(format: int, is_switched: bool) -> None:
-    repo = documented_repository(format)
-    assert all(f'"format":{format},' in text for text in documents_in(repo.store).values())
-    if is_switched:
-        switch(repo)
+def test_every_fact_is_read_as_it_was_written(repo: SampleRepository) -> None:
+    assert all('"format":2,' in text for text in documents_in(repo.store).values())
+    assert_every_fact(repo.repository())
+
+
+def test_every_fact_of_format_1_survives_the_upgrade() -> None:
+    repo = golden_repository(1)
+    switch(repo)
     assert_every_fact(repo.repository())
 
 
@@ -127,8 +137,7 @@ def assert_every_fact(opened: Repository) -> None:
 
 
 def test_a_hold_of_format_1_and_its_repetition_in_format_2_end_together() -> None:
-    repo = documented_repository(1)
-    switch(repo)
+    repo = golden_repository(1)
     opened = repo.repository()
     (old,) = open_breaks(opened)
     new = carry_hold(opened, old, repo.catalogue().points[0], repo.writer, entropy=repo.entropy)
@@ -148,7 +157,7 @@ def test_a_damaged_hold_is_reported_and_stops_a_sweep_but_hides_no_break(repo: S
 
 @pytest.mark.parametrize("format", [1, 2])
 def test_a_break_is_still_known_when_all_trust_documents_are_lost(format: int, tmp_path: Path) -> None:
-    repo = documented_repository(format)
+    repo = golden_repository(format)
     whole = repo.repository()
     (hold,) = open_breaks(whole)
     for blob in repo.store.list("trust/"):
@@ -242,7 +251,7 @@ def test_a_known_field_is_still_checked(repo: SampleRepository, comparison: obje
 
 
 def test_format_1_still_refuses_an_unknown_field() -> None:
-    repo = documented_repository(1)
+    repo = golden_repository(1)
     with pytest.raises(errors.RepositoryNewer, match="added_later"):
         meaning_of(resigned(repo, *last_document(repo, "manifest"), add_fields))
 
@@ -263,9 +272,8 @@ def test_merges_and_sweeps_of_the_record_keep_unknown_fields_and_kinds(repo: Sam
     assert read_record(opened, "prod").lost == 0
 
 
-def test_a_merge_after_the_switch_gives_old_entries_their_named_fields() -> None:
-    repo = documented_repository(1)
-    switch(repo)
+def test_a_merge_in_a_format_1_repository_gives_old_entries_their_named_fields() -> None:
+    repo = golden_repository(1)
     opened = repo.repository()
     before = read_record(opened, "prod")
     for entry in ENTRIES[:2]:
@@ -274,16 +282,3 @@ def test_a_merge_after_the_switch_gives_old_entries_their_named_fields() -> None
     (merged,) = opened.store.list("record/")
     assert b'"keys":120' in opened.fetch(merged.name)
     assert read_record(opened, "prod") == before
-
-
-@pytest.mark.parametrize("format", [1, 2])
-def test_roles_do_not_change_the_format(format: int) -> None:
-    repo = SampleRepository(format=format)
-    writers = with_maintainers(repo.catalogue(), repo.repository().trust.writers, ())
-    put_trust(repo.repository(), repo.root, now=repo.now, writers=writers)
-    assert repo.repository().format == format
-    first, second = (text for name, text in documents_in(repo.store).items() if name.startswith("trust/"))
-    assert '"format":2' in second, "the first release must refuse roles"
-    assert ("only_backs_up" in first) == ("features" in second) == (format == 2)
-    switch(repo)
-    assert repo.repository().trust.writers == writers

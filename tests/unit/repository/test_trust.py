@@ -21,6 +21,7 @@ from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import Founding, create, open_repository
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.rewrap import plan_rewrap
+from tests.support.backups.format_1 import creating_format_1
 from tests.support.backups.sample_repository import BEGIN, SampleRepository, entropy_of, small_history
 from tests.support.backups.signed_documents import resigned, with_trust
 from tests.support.services.memory_store import MemoryStore
@@ -82,7 +83,8 @@ def test_trust_that_is_not_signed_by_the_root_or_lacks_a_link_is_refused() -> No
     ids=["format", "feature", "field"],
 )
 def test_a_newer_repository_is_refused_and_says_what_is_newer(change: Callable[[dict[str, Any]], None]) -> None:
-    repo = SampleRepository(format=1)
+    with creating_format_1():
+        repo = SampleRepository()
     store = resigned(repo, object_names.DESCRIPTION, repo.root, change)
     with pytest.raises(BackstayError) as raised:
         open_repository(store, ())

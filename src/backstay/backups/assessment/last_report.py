@@ -45,7 +45,7 @@ def save_report(file: Path | None, report: AssessmentReport, backup: str) -> Non
     """Replace the report. On a full disk none is left: with the old one, a changed key would make a backup due for ever."""
     if file is None:
         return
-    findings = [[one.code, one.subject, one.evidence, one.remedy] for one in report.findings]
+    findings = [[one.code, one.subject, one.evidence] for one in report.findings]
     fields = {
         **report._asdict(),
         "findings": findings,
@@ -84,13 +84,13 @@ def read_report(file: Path) -> AssessmentReport | None:
 def _read_findings(fields: Mapping[str, Any]) -> tuple[Finding, ...]:
     """The findings, with commands for the reader's shell: a unit needs no sudo, but its administrator does.
 
-    0.7.0 writes and reads only the text of each remedy.
+    0.7.0 stored only the text of each remedy, as the fourth column of its row.
     """
     rows = fields["findings"]
     remedies = fields.get("remedies") or [[text] for *_, text in rows]
     return tuple(
         Finding(code=code, severity=Severity.WARNING, subject=subject, evidence=evidence, remedy=decode_advice(remedy))
-        for (code, subject, evidence, _), remedy in zip(rows, remedies, strict=True)
+        for (code, subject, evidence, *_), remedy in zip(rows, remedies, strict=True)
     )
 
 

@@ -49,12 +49,10 @@ from backstay.history.last_backups import LastBackup
 from backstay.history.ledger import Compared
 from backstay.repository import compression, object_names
 from backstay.repository.compression import BASE_LEVEL, pack
-from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.lineage_ids import lineage_of
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.lineage.public_facts import PublicFacts
-from backstay.repository.notes.tags import EXTRA_TAG, put_tag
 from backstay.repository.points.companions import CompanionsDraft, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.incremental import newest_lineage
@@ -302,10 +300,7 @@ def _write(
     # A new day makes no extra backup a full one, after which this host would drop the key of last night's backup.
     rule = replace(options.rule, kept_epochs=state.kept_epochs(repository) if options.is_extra else ())
     writer = Writer(key=key, epoch=epoch, now=now, entropy=entropy, spill=scratch, progress=progress, rule=rule)
-    point = back_up(repository, content.store, content.computed.classification, draft, memory, writer)
-    if options.is_extra and point.manifest.format == FORMAT_1:
-        put_tag(repository, [point.manifest], EXTRA_TAG, key, now=now, entropy=entropy)
-    return point
+    return back_up(repository, content.store, content.computed.classification, draft, memory, writer)
 
 
 def _draft(

@@ -104,7 +104,6 @@ def _close_gap(repository: Repository, gap: ManifestRange, key: SigningKey, *, c
         runs=(),
         slots=(),
         sealed=b"",
-        format=repository.format,
         writer=key.public,
         change=Recall(points=(), reason=_REASON),
     )

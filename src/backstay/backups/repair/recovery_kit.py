@@ -20,7 +20,6 @@ from backstay.crypto.key_slots import SlotIdentity
 from backstay.crypto.signatures import LARGEST_DOCUMENT
 from backstay.repository import object_names
 from backstay.repository.description import Description, Encryption, decode_description
-from backstay.repository.document_fields import NEWEST_FORMAT
 from backstay.repository.lineage.catalogue import BROKEN, listed_manifests
 from backstay.repository.lineage.manifest import Manifest, decode_manifest
 from backstay.repository.losses import Losses, ManifestRange
@@ -128,5 +127,4 @@ def _assumed_trust(store: BlobStore, repository_id: str) -> Trust:
         time=min(manifest.time for manifest in manifests),
         writers=tuple(TrustedWriter(key=key, label=f"unknown key {key[:16]}") for key in keys),
         recipients=(),
-        format=NEWEST_FORMAT,  # it is unknown, and a reader of format 1 would overlook the later holds for breaks
     )

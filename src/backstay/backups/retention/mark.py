@@ -234,7 +234,6 @@ def commit_change(
         runs=runs,
         slots=slots,
         sealed=b"",
-        format=repository.format,
         change=change,
     )
     try:

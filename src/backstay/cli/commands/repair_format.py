@@ -30,7 +30,7 @@ def switch_format(call: RepositoryCall, root_key: Path | None) -> None:
                     "without it",
                 )
             call.confirm(f"{_plan_text(plan)}\n\nAre all these hosts upgraded, so that the format can be switched?")
-            upgrade_format(opened, plan, root, call.access)
+            upgrade_format(opened, root, call.access)
     call.show(_as_data(plan, is_change=is_change), lambda: _as_text(plan, call))
 
 

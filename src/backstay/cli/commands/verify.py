@@ -16,7 +16,6 @@ from backstay import errors
 from backstay.backups.restore.verify import NO_KEY, RepositoryVerification, store_fact, verify
 from backstay.backups.restore.verify_archive import archive_findings
 from backstay.backups.restore.verify_levels import POINT_SEALED
-from backstay.cli.grammar import TextType
 from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
@@ -60,7 +59,7 @@ _PROVEN = {
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
-class Subset(TextType):
+class Subset(click.ParamType[str]):
     """A part of the backups: `2/7` is the second of seven parts."""
 
     name = "part"

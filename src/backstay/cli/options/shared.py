@@ -29,7 +29,7 @@ import click
 
 from backstay import errors
 from backstay.cli import invocation
-from backstay.cli.grammar import Option, SwitchOption, TextType
+from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import FLAGS, CommandBody, Family, attach, given_flags
 from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
 from backstay.durable import unsupported_operations
@@ -63,7 +63,7 @@ class UnsupportedOutputFormat(click.UsageError):
     """This command does not support the output format. etcd's tools have a separate exit status for this error."""
 
 
-class Duration(TextType):
+class Duration(click.ParamType[str]):
     """A Go duration. This class only checks the text; `connection_options.resolve` converts it."""
 
     name = "duration"

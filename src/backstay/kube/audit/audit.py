@@ -39,7 +39,7 @@ class Audit:
             CertificateAudit(terms.now),
         )
 
-    def add(self, obj: KubernetesObject, stored: bytes | None = None) -> None:
+    def add(self, obj: KubernetesObject, stored: bytes) -> None:
         """Check an object of the newest revision, whose value in etcd is `stored`."""
         self._encryption.add(obj, stored)
         for check in self._checks:

@@ -93,7 +93,7 @@ class EncryptionAudit:
         self._unreadable, self._sensitive, self._past = Tallies(), Tallies(), Tallies()
         self._refused = Tallies()
 
-    def add(self, obj: KubernetesObject, stored: bytes | None) -> None:
+    def add(self, obj: KubernetesObject, stored: bytes) -> None:
         """Check an object of the newest revision, whose value in etcd is `stored`."""
         resource, name = obj.identity.group_resource, _name(obj.identity)
         writers = self._writing(resource)
@@ -164,15 +164,10 @@ class EncryptionAudit:
         for resource, tally in self._sensitive.by_subject.items():
             yield SENSITIVE.at(resource, f"{tally.count} with private keys or tokens in plain text: {tally}")
 
-    def _outcome(self, obj: KubernetesObject, stored: bytes | None) -> Outcome:
+    def _outcome(self, obj: KubernetesObject, stored: bytes) -> Outcome:
         if self._decryption is None:
             return Outcome.UNKNOWN
-        if stored is not None:
-            return check_value(self._decryption, obj.key, obj.identity.group_resource, stored)
-        # Programs for earlier releases pass only the object.
-        if obj.encrypted and obj.encrypted not in self._writing(obj.identity.group_resource):
-            return Outcome.KEY_MISSING
-        return Outcome.KEY_WRONG if obj.problem and obj.problem.code == "decryption-failed" else Outcome.UNKNOWN
+        return check_value(self._decryption, obj.key, obj.identity.group_resource, stored)
 
     def _writing(self, resource: str) -> tuple[str, ...]:
         """The prefixes of a resource's values: first the prefix of new values, then those of older values that can be read."""

@@ -3,7 +3,7 @@
     cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=bound for=cp1 at=20261124T184827Z
 
 `for` and `at` are the vote of a host that stands by (see `first_member`). `log=whole` follows `data=damaged` if only the
-database is damaged. Earlier releases print none of these.
+database is damaged.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ RUNNING, STOPPED, STANDING_BY = "running", "stopped", "standing-by"
 RECOVERING = "recovering"
 """The state of a host that stands by although it has begun to found a cluster. It may still finish that recovery."""
 BOUND = "bound"
-"""The state of a host that stands by for a named host. Earlier releases do not accept this state when they found a cluster."""
+"""The state of a host that stands by for a named host."""
 
 _BEHIND_ALL = 1 << 62
 """Greater than any index. A log that is read from this index on returns its last entry, even if earlier entries are missing."""

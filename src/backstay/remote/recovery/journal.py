@@ -127,7 +127,7 @@ def store_plan(session: Session, plan: ClusterPlan, own: PlannedHost) -> None:
         return
     after = max((path.parent.name for path in journal_lines.paths(host.path(host_journals.DIRECTORY))), default="")
     components = find_api_components(host, discover(host.root)) if own.action is Action.RESTART_API_SERVER else ()
-    fields = {**host_journals.encode_plan(plan), "host": own.host, "after": after, "components": components}
+    fields = {"plan": to_json(plan), "host": own.host, "after": after, "components": components}
     ClusterJournal.create(directory, session.disk, session.clock, **to_json(fields))
 
 

@@ -21,7 +21,7 @@ from backstay import errors
 from backstay.crypto.object_encryption import damaged
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.repository import object_names
-from backstay.repository.document_fields import FORMAT_1, Fields, head_of, open_document
+from backstay.repository.document_fields import FORMAT_1, Fields, open_document
 from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -57,15 +57,17 @@ class Notes:
 
 
 def as_samples(seconds: Sequence[Pair]) -> tuple[Pair, ...]:
-    """Mark `seconds` as those of a timer, by listing each twice. Earlier releases accept that, but would refuse a new field."""
+    """Mark `seconds` as those of a timer, by listing each twice."""
     return tuple(pair for pair in dict.fromkeys(seconds) for _ in range(2))
 
 
 def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
     """The signed document. It is part of a data file, and data files are the same in both formats of a repository."""
     return sign_document(
-        head_of(_KIND, repository, FORMAT_1)
-        | {
+        {
+            "document": _KIND,
+            "format": FORMAT_1,
+            "repository": repository,
             "lineage": notes.lineage,
             "from": notes.start,
             "to": notes.end,

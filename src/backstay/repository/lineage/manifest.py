@@ -33,7 +33,7 @@ from backstay.formats.assessment import Assessment
 from backstay.formats.comparison import Comparison, Outcome
 from backstay.repository import format_1, object_names
 from backstay.repository.compression import pack, unpack
-from backstay.repository.document_fields import FORMAT_1, Fields, head_of, open_document, time_text
+from backstay.repository.document_fields import FORMAT_1, NEWEST_FORMAT, Fields, head_of, open_document, time_text
 from backstay.repository.lineage.maintenance_changes import KINDS, Change, Merge, decode_change, encode_change
 from backstay.repository.lineage.public_facts import NO_FACTS, PublicFacts, decode_public_facts
 from backstay.repository.lineage.references import RunReference as RunReference
@@ -136,7 +136,7 @@ class Manifest:
     writer: str = ""
     sha256: str = field(default="", compare=False)
     change: Change | None = None
-    format: int = FORMAT_1
+    format: int = NEWEST_FORMAT
     public: PublicFacts = NO_FACTS
     is_state_only: bool = field(default=False, compare=False)
     may_lack_history: bool = field(default=False, compare=False)
@@ -238,9 +238,9 @@ def encode_manifest(manifest: Manifest, repository: str, key: SigningKey) -> byt
     """The document, signed by the writer."""
     parent = manifest.parent
     change = {} if manifest.change is None else {"change": encode_change(manifest.change)}
-    public = {} if manifest.format == FORMAT_1 or manifest.kind != BACKUP else encode_fields(manifest.public)
+    public = encode_fields(manifest.public) if manifest.kind == BACKUP else {}
     return sign_document(
-        head_of("manifest", repository, manifest.format)
+        head_of("manifest", repository)
         | {
             "lineage": manifest.lineage,
             "sequence": manifest.sequence,

@@ -43,9 +43,7 @@ class Release(NamedTuple):
 
 def put_release(repository: Repository, release: Release, key: SigningKey, entropy: Entropy) -> None:
     """Store a release. Raises the errors of the storage."""
-    document = repository.head_of(_KIND)
-    fields = encode_fields(release)
-    document.update(format_1.encode_release(fields) if document["format"] == FORMAT_1 else fields)
+    document = repository.head_of(_KIND) | encode_fields(release)
     put_once(repository.store, f"{object_names.RELEASES}{entropy(8).hex()}", sign_document(document, key))
 
 

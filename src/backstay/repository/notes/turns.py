@@ -18,7 +18,7 @@ from datetime import UTC, datetime, timedelta
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, sign_document
-from backstay.repository.document_fields import FORMAT_1, Fields, time_text
+from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
@@ -38,7 +38,7 @@ class Heartbeat:
     alerts: tuple[str, ...]
     host: str = ""
     rpo: timedelta | None = None
-    """That of its backstay.toml, by which the next heartbeat is due. Earlier releases and format 1 do not store it."""
+    """That of its backstay.toml, by which the next heartbeat is due. Older heartbeats do not contain it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +87,7 @@ class TurnNotes:
         fields: dict[str, object] = {"time": time_text(heartbeat.time), "alerts": list(heartbeat.alerts)}
         if heartbeat.saved is not None:
             fields["saved"] = time_text(heartbeat.saved)
-        if heartbeat.rpo is not None and self._repository.format != FORMAT_1:
+        if heartbeat.rpo is not None:
             fields["rpo"] = round(heartbeat.rpo.total_seconds())
         self._repository.store.put(name, self._signed("heartbeat", fields, key), create_only=False)
         self._delete(other for other in self._names(own) if other != name)

@@ -1,6 +1,6 @@
 """Extra backups: those that save etcd's history after an accident, outside the schedule (decision 0099).
 
-In format 2, the manifest says that a backup is one. Format 1 has no such field, so the backup gets an ordinary tag.
+In format 2, the manifest says that a backup is one. Format 1 has no such field, so such a backup has an ordinary tag instead.
 """
 
 from __future__ import annotations

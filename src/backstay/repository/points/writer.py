@@ -13,8 +13,6 @@ from backstay import errors
 from backstay.crypto.object_encryption import SALT_SIZE
 from backstay.errors.suggest import advice
 from backstay.formats.comparison import NOT_COMPARED
-from backstay.repository import format_1
-from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import head_number
 from backstay.repository.lineage.commit import OvertakenError, commit, read_following, require_runs
 from backstay.repository.lineage.lineage_ids import lineage_id
@@ -209,12 +207,6 @@ def _commit(
         draft.confirm()
 
     draft.confirm()
-    format = repository.format  # read once: the thread of an archive may notice a switch at any time
-    public = draft.public
-    salt = writer.entropy(SALT_SIZE)
-    if format == FORMAT_1:
-        salt = format_1.encode_salt(public, salt)
-        public = format_1.decode_salt(salt)  # without the facts that format 1 cannot store
     return commit(
         repository,
         Manifest(
@@ -228,9 +220,8 @@ def _commit(
             trust=repository.trust.number,
             runs=runs,
             slots=new.slots,
-            sealed=seal_facts(facts, repository.id, writer.epoch, salt),
-            format=format,
-            public=public,
+            sealed=seal_facts(facts, repository.id, writer.epoch, writer.entropy(SALT_SIZE)),
+            public=draft.public,
         ),
         writer.key,
         since=tip.since,

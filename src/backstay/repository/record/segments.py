@@ -221,9 +221,6 @@ def _put(
     covers: Sequence[str],
     key: SigningKey,
 ) -> _File:
-    head = repository.head_of(_DOCUMENT)
-    if head["format"] == FORMAT_1:
-        entries = map(format_1.encode_entry, entries)
     fields = {
         "cluster": cluster,
         "number": number,
@@ -231,7 +228,7 @@ def _put(
         "entries": list(entries),
         "covers": list(covers),
     }
-    document = sign_document(head | fields, key)
+    document = sign_document(repository.head_of(_DOCUMENT) | fields, key)
     file = _File(number, level, f"{number:010d}-{level}-{_short_hash(document)}", _directory(cluster), len(document))
     put_once(repository.store, file.directory + file.name, document)
     return file

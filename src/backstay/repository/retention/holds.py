@@ -115,17 +115,12 @@ def put_hold(
     by = _require_trusted(repository, key)
     document = repository.head_of("hold")
     name = entropy(8).hex()
-    if document["format"] != FORMAT_1:
-        if break_kind is not None:
-            document["break"] = break_kind.code
-        if break_kind is BreakKind.CHANGES_LOST:
-            document["in_archive"] = True
-        if repeats:
-            document["repeats"] = repeats
-    elif repeats:
-        name = format_1.repeated_hold_id(repeats, points[0].id)
-    elif break_kind is not None:
-        name = format_1.break_hold_id(name)
+    if break_kind is not None:
+        document["break"] = break_kind.code
+    if break_kind is BreakKind.CHANGES_LOST:
+        document["in_archive"] = True
+    if repeats:
+        document["repeats"] = repeats
     hold = Hold(
         name, now, reason, until, tuple(point.id for point in points), by, break_kind=break_kind, repeats=repeats
     )
@@ -153,9 +148,7 @@ def release_hold(
     """End a hold. If it was released before, the first release counts. Raises `SIGNING_KEY_INVALID`."""
     by = _require_trusted(repository, key, maintains=True)
     document = repository.head_of("hold-release") | {"id": hold.id, "time": time_text(now), "reason": reason}
-    if recovery and document["format"] == FORMAT_1:
-        document["reason"] = format_1.encode_recovery(recovery)
-    elif recovery:
+    if recovery:
         document["recovery"] = recovery
     put_once(repository.store, f"{PREFIX}{hold.id}-released-{entropy(4).hex()}", sign_document(document, key))
     return replace(hold, release=hold.release or HoldRelease(now, reason, by, now, recovery))
@@ -174,8 +167,6 @@ def read_holds(
     for name in listed:
         named.setdefault(_released(name), []).append(name)
     ids = sorted(filter(_ID.fullmatch, listed))
-    if only_breaks and repository.format == FORMAT_1:
-        ids = list(filter(format_1.is_break_hold, ids))
     documents = repository.read_documents([PREFIX + name for name in ids], partial(_decode_hold, repository))
     found = []
     for name, decoded in zip(ids, documents, strict=True):

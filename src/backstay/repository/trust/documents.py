@@ -31,7 +31,15 @@ from backstay.crypto.signatures import (
     sign_document,
 )
 from backstay.repository import format_1, object_names
-from backstay.repository.document_fields import FORMAT_1, REPLACED_ROOT, Fields, head_of, open_document, time_text
+from backstay.repository.document_fields import (
+    FORMAT_1,
+    NEWEST_FORMAT,
+    REPLACED_ROOT,
+    Fields,
+    head_of,
+    open_document,
+    time_text,
+)
 from backstay.runtime.quick_dataclass import dataclass
 
 _ROOT_SIGNATURE = "root_signature"
@@ -93,7 +101,7 @@ class Trust:
     writers: tuple[TrustedWriter, ...]
     recipients: tuple[TrustedRecipient, ...]
     sha256: str = field(default="", compare=False)
-    format: int = FORMAT_1
+    format: int = NEWEST_FORMAT
     root: str = ""
     """The public key that has replaced the root keys of the description; empty if none has."""
     description: str = ""
@@ -126,15 +134,11 @@ def encode_trust(
 
     `new_root` is the key of `trust.root`, in the document that introduces it.
     """
-    head = head_of("trust", repository, trust.format)
-    if trust.format == FORMAT_1 and trust.has_roles:
-        head["format"] = format_1.TRUST_WITH_ROLES
-    with_roles = head["format"] != FORMAT_1
-    fields = head | {
+    fields = head_of("trust", repository) | {
         "number": trust.number,
         "previous": previous,
         "time": time_text(trust.time),
-        "writers": [_writer_fields(writer, with_role=with_roles) for writer in trust.writers],
+        "writers": [_writer_fields(writer) for writer in trust.writers],
         "recipients": [_recipient_fields(recipient) for recipient in trust.recipients],
     }
     if trust.root:
@@ -203,8 +207,8 @@ def _root(document: SignedDocument, fields: Fields) -> str:
     return root
 
 
-def _writer_fields(writer: TrustedWriter, *, with_role: bool) -> dict[str, Any]:
-    limits = {"revoked": writer.revoked, **({"only_backs_up": writer.only_backs_up} if with_role else {})}
+def _writer_fields(writer: TrustedWriter) -> dict[str, Any]:
+    limits = {"revoked": writer.revoked, "only_backs_up": writer.only_backs_up}
     encoded = {name: None if limit is None else dict(limit) for name, limit in limits.items()}
     return {"key": writer.key, "label": writer.label, **encoded}
 

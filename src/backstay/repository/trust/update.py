@@ -32,10 +32,11 @@ def put_trust(
     now: datetime,
     writers: Sequence[TrustedWriter] | None = None,
     recipients: Sequence[TrustedRecipient] | None = None,
-    format: int | None = None,
     new_root: SigningKey | None = None,
 ) -> Trust:
-    """Store the next trust document with the given writers, recipients, format and root key. Open the repository again afterwards.
+    """Store the next trust document with the given writers, recipients and root key. Open the repository again afterwards.
+
+    The document has the newest format, so it also upgrades a format 1 repository.
 
     Raises `SIGNING_KEY_INVALID` if `root` is not the root key, `RECIPIENTS_TOO_FEW`, `USAGE` for a new label that is not valid,
     and `COMMIT_LOST` when somebody else changed the trust meanwhile.
@@ -48,12 +49,11 @@ def put_trust(
         time=now,
         writers=before.writers if writers is None else tuple(writers),
         recipients=before.recipients if recipients is None else tuple(recipients),
-        format=format or before.format,
+        format=NEWEST_FORMAT,
     )
     if new_root is not None:
         description = sha256_text(repository.root_documents[object_names.DESCRIPTION])
-        # Format 1 has no features.
-        after = replace(after, root=new_root.public, description=description, format=NEWEST_FORMAT)
+        after = replace(after, root=new_root.public, description=description)
     if repository.is_sealed:
         require_recipients(after.recipients)
     for label in _labels(after) - _labels(before):

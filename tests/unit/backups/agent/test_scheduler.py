@@ -396,7 +396,7 @@ def test_long_maintenance_delays_no_backup_and_both_runs_keep_each_others_state(
 
 def test_nothing_hangs_on_the_cluster_while_copies_are_stored(tmp_path: Path) -> None:
     """P17: the snapshot is read to the end and the connection closed before any storage is written to."""
-    left = tmp_path / ".backstay-rotate-killed_1"  # the snapshot, in clear, of an earlier release that was killed
+    left = tmp_path / ".part-0000000012345678"  # the unencrypted snapshot of a run that was killed before a reboot
     left.mkdir()
     (left / "snapshot.db").write_bytes(b"secret")
     for path in (left / "snapshot.db", left):
