@@ -1,4 +1,4 @@
-"""What three hosts of the versions 0.4.0 to 0.9.0 have stored still opens: fingerprints, turns, journals and records."""
+"""What three hosts of the versions 0.4.0 to 0.10.0 have stored still opens: fingerprints, turns, journals and records."""
 
 from __future__ import annotations
 
@@ -28,7 +28,15 @@ from backstay.snapshot.opened import open_file
 from tests.support.commands.repository_cli import RepositoryCli
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "hosts"
-FIRST_NIGHT = {"5e986bcf": 26, "8964bb91": 28, "a9cc21ad": 29, "888cf94b": 30, "96b878ad": 31, "0191edaa": 32}
+FIRST_NIGHT = {
+    "5e986bcf": 26,
+    "8964bb91": 28,
+    "a9cc21ad": 29,
+    "888cf94b": 30,
+    "96b878ad": 31,
+    "0191edaa": 32,
+    "1e60d5540": 37,
+}
 """For each release, the day on which its hosts began, counted from 1 December."""
 NEWEST_BACKUP = {"cp1": 4, "cp2": 5, "cp3": 6}
 
@@ -98,7 +106,7 @@ def test_the_journals_say_what_each_host_has_done(host: str, task: Task, golden:
     assert {(each.task, each.state) for each in own} == {(Task.STAND_BY, State.STANDING_BY), (task, State.FINISHED)}
 
 
-@pytest.mark.parametrize("release", ["8964bb91", "a9cc21ad", "888cf94b", "96b878ad", "0191edaa"])
+@pytest.mark.parametrize("release", ["8964bb91", "a9cc21ad", "888cf94b", "96b878ad", "0191edaa", "1e60d5540"])
 def test_the_record_has_every_backup_and_every_drill(golden: Path, expected: Any) -> None:
     (record,) = read_records(open_repository(LocalStore(golden / "near"), ())).values()
     points = [point["id"] for point in expected["points"]]

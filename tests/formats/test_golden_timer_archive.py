@@ -1,4 +1,4 @@
-"""What the timers of version 0.9.0 have stored still opens: their batches, their reports, and the remembered rules."""
+"""What the timers of 0.9.0 and 0.10.0 have stored still opens: their batches, their reports, and the remembered rules."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ import pytest
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.samples.golden_timer_archive import COUNTER, HOSTS
 
-GOLDEN = Path(__file__).resolve().parents[1] / "data/hosts/timer-archive-0191edaa.tar.xz"
+GOLDEN = Path(__file__).resolve().parents[1] / "data/hosts"
 WRITTEN_IN = "/tmp/golden/timer"
 
 
-@pytest.fixture(scope="module")
-def golden(tmp_path_factory: pytest.TempPathFactory) -> Path:
+@pytest.fixture(scope="module", params=["0191edaa", "1e60d5540"])
+def golden(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("golden")
-    with tarfile.open(GOLDEN) as archive:
+    with tarfile.open(GOLDEN / f"timer-archive-{request.param}.tar.xz") as archive:
         archive.extractall(directory)
     return directory
 
