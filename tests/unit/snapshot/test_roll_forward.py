@@ -29,6 +29,7 @@ from backstay.snapshot import roll_forward
 from backstay.snapshot.opened import open_directory, open_file
 from backstay.snapshot.roll_forward import RollForward
 from backstay.snapshot.roll_forward.report import Ending
+from backstay.snapshot.roll_forward.roll import save
 from backstay.store.durable.open import check_store
 from backstay.text.values import Revision
 from tests.support.etcd.small_member import SmallMember
