@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -11,31 +10,35 @@ from backstay import errors
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
-from backstay.repository.lineage.catalogue import listed_manifests
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.record.entries import ROLLED_BACK, Entry, Kind
+from backstay.repository.record.entries import Entry, Kind
+from backstay.repository.record.segments import read_record
 from backstay.repository.repository import Repository
 
 
 def recovery_entries(
     repository: Repository, backup: Manifest, state: Fingerprint, remembered: Sequence[LastBackup]
 ) -> list[Entry]:
-    """The recoveries that were made or undone since the last backup. `state` is that of the new `backup`."""
-    made, undone = list[RecoveryRecord](), list[RecoveryRecord]()
+    """Return an entry for each recovery since the last backup. `state` is that of the new `backup`.
+
+    A recovery that disappears from etcd's data is no evidence of a rollback, because a reverted machine has the same effect.
+    `recover --rollback` records itself.
+    """
     if remembered:
-        before = remembered[-1].state
-        made = state.recoveries_since(before)
-        undone = [] if made else before.recoveries_since(state)  # a recovery from an older backup is not a rollback
-    elif state.recoveries and backup.sequence == 1:
-        # A new host begins a lineage after a recovery. In a new repository, that recovery may be years old.
-        with contextlib.suppress(errors.BackstayError):
-            if len(listed_manifests(repository, "")) > 1:
-                made = [state.recoveries[-1]]
+        made = state.recoveries_since(remembered[-1].state)
+    else:  # a new host begins a lineage after a recovery
+        made = list(state.recoveries[-1:]) if backup.sequence == 1 else []
+    if not made:
+        return []
+    try:
+        earlier = read_record(repository, backup.cluster).entries
+    except errors.BackstayError:
+        return []
+    if not remembered and not earlier:
+        return []  # in a repository that is new to this cluster, the recovery may be years old
+    recorded = {entry.subject for entry in earlier if entry.kind is Kind.RECOVERY}
     entry = Entry(kind=Kind.RECOVERY, time=backup.time)
-    return [
-        *(_with_discarded(replace(entry, subject=recovery.member), recovery) for recovery in made),
-        *(replace(entry, result=ROLLED_BACK, subject=recovery.member) for recovery in undone),
-    ]
+    return [_with_discarded(replace(entry, subject=one.member), one) for one in made if one.member not in recorded]
 
 
 def _with_discarded(entry: Entry, recovery: RecoveryRecord) -> Entry:

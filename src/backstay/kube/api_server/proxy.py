@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from backstay.https.proxies import named_proxy, proxy_at, request_tunnel
+from backstay.https.tls import client_context
 
 _PORTS = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
 _PIECE_BYTES = 1 << 16
@@ -37,7 +38,7 @@ def connect_through(proxy: str, host: str, port: int, seconds: float) -> socket.
             raise ConnectionError(f"the proxy {address.host}:{address.port} does not answer: {problem}") from problem
         if parts.scheme == "https":
             connection = on_failure.enter_context(
-                ssl.create_default_context().wrap_socket(connection, server_hostname=address.host)
+                client_context().wrap_socket(connection, server_hostname=address.host)
             )
         if parts.scheme.startswith("socks5"):
             _request_socks(connection, parts, host, port)
