@@ -57,6 +57,7 @@ class BusyDay:
                 cutter = Cutter(
                     repository,
                     state,
+                    cluster,
                     spool,
                     sender,
                     clock=SystemClock(),

@@ -119,7 +119,7 @@ def test_each_run_stores_one_batch_and_a_run_without_changes_none(day: Day) -> N
     assert day.hosts.type("status").status == 3
 
 
-def test_a_run_asks_a_bucket_little_and_a_run_without_changes_nothing(day: Day) -> None:
+def test_a_run_sends_a_bucket_few_requests_and_writes_nothing_without_changes(day: Day) -> None:
     with S3StandIn() as bucket:
         day.hosts.variables |= KEYS
         day.set_up(("cp1",))
@@ -128,10 +128,21 @@ def test_a_run_asks_a_bucket_little_and_a_run_without_changes_nothing(day: Day) 
         bucket.asked.clear()
         day.tick()
         methods = [method for method, _, _ in bucket.asked]
-        assert methods.count("PUT") == 1 and len(methods) <= 10
+        assert methods.count("PUT") == 1 and len(methods) <= 11
         bucket.asked.clear()
         day.hosts.timer()
-        assert not bucket.asked
+        methods = [method for method, _, _ in bucket.asked]
+        assert "PUT" not in methods and len(methods) <= 8
+
+
+def test_a_missing_share_puts_nothing_at_risk_while_etcd_does_not_change(day: Day) -> None:
+    day.set_up()
+    day.tick()
+    (day.hosts.root / "near").rename(day.hosts.root / "away")
+    for _ in range(3):
+        day.hosts.wait(minutes=40)
+        day.hosts.type(*day.hosts.command_of_timer("cp1"))
+    assert not any("not saved" in alert["text"] for alert in day.hosts.alerts)
 
 
 def test_a_time_between_two_runs_gives_the_run_before_it_and_says_so(day: Day) -> None:

@@ -6,6 +6,7 @@ break_holds       which backups it holds; `releases` has when a hold ends
 fingerprint       what a comparison needs of one state: numbers and hashes, but no key and no value
 fingerprint_file  a fingerprint as bytes
 relation          `compare`: same, ahead, behind, diverged, unrelated or unknown
+archived_changes  whether a state contradicts the changes in an archive batch
 key_loss          the one rule for a loss of keys
 breaks            whether a state fails to continue a backup, or has lost many keys; what a recovery has decided about that
 deletions         when the keys of a deletion count as back; `deletion_files` stores them

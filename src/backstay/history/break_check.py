@@ -53,8 +53,11 @@ class BreakCheck:
     """The counts of keys in the other copies of the cluster."""
     compare_aside: Callable[[Compared], Break | None] = lambda _: None
     """Compares the stored backup with fingerprints that the host keeps outside of `host`. Returns the break that it has held."""
-    lost_changes: Callable[[LastBackup], str] = lambda _: ""
-    """The evidence that etcd lacks changes which the archive has after a backup; empty if there is none."""
+    lost_changes: Callable[[LastBackup, bool], str] = lambda *_: ""
+    """Returns the evidence that etcd is missing changes that were archived after a backup, or an empty string.
+
+    If its second argument is true, the loss counts only if users have written some of the archived keys.
+    """
     fallback: LastBackup | None = None
     """The last backup while `host` has none, from a release that stored no fingerprints."""
 
@@ -147,13 +150,16 @@ class BreakCheck:
     def _compare_with_archive(self, found: Compared) -> Compared:
         """etcd may continue the last backup, and still lack later changes."""
         last = found.last
-        if last is None or found.broken is not None or found.has_left_history:
+        if last is None or found.broken is not None:
+            return found
+        # Leaving an empty backup is no break. The member may have rejoined the cluster of an earlier backup, too.
+        if found.has_left_history and not all(backup.fingerprint().is_empty for backup in found.memory.remembered):
             return found
         if found.new.state.recoveries_since(last.state):  # a person has chosen this state
             return found
         if found.new.state.encryption != last.state.encryption:  # every record has other bytes
             return found
-        if not (evidence := self.lost_changes(last)):
+        if not (evidence := self.lost_changes(last, found.has_left_history)):
             return found
         broken = Break(BreakKind.CHANGES_LOST, evidence)
         _log.info("after the backup %s: %s", last.name, broken)

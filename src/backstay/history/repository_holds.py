@@ -107,6 +107,7 @@ def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datet
         points.append(point)
     archived = Timeline(repository, points).archive_end().time if points else None
     times = [held.time, *(point.time for point in points)]
-    if archived is not None and archived <= hold.time:
+    # The clock of a reverted host may be behind. After lost changes, no later batch is added to these backups.
+    if archived is not None and (archived <= hold.time or hold.break_kind is BreakKind.CHANGES_LOST):
         times.append(archived)
     return max(times)

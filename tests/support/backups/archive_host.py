@@ -36,7 +36,7 @@ class Host(Closing):
         self.spool = Spool(self.directory, repository)
         self.sender = Sender(repository, self.spool, retry_seconds=0.02, check_seconds=0.02)
         self.cutter = Cutter(
-            repository, self.state, self.spool, self.sender,
+            repository, self.state, CLUSTER, self.spool, self.sender,
             clock=self.place.clock, entropy=self.place.entropy, spill=self.place.spill, cut_bytes=400,
         )  # fmt: skip
         tail = self.cutter.last()

@@ -29,7 +29,7 @@ from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import CopyOutcome
 from backstay.backups.archive.backlog import SharedSnapshot
-from backstay.backups.archive.continuity import HistoryEndsError, OtherHistoryError
+from backstay.backups.archive.continuity import ForkError, HistoryEndsError, OtherHistoryError
 from backstay.backups.archive.other_hosts import last_batch_after
 from backstay.backups.archive.root_backup import archive_directory, newest_root
 from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports
@@ -49,6 +49,7 @@ from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
 
 if TYPE_CHECKING:
+    from backstay.backups.archive.follower import Follower
     from backstay.backups.create.live_snapshot import ReadCluster
 
 _log = logging.getLogger(__name__)
@@ -189,6 +190,13 @@ class TimerArchive:
                 }
                 results |= self.workers.work(jobs, _PATIENCE_SECONDS)
                 copies = [copy for copy in copies if copy.name in self._unfinished]
+        for name, result in results.items():
+            is_unchanged = look.revision == before[name].revision and not before[name].paused
+            has_failed = (
+                bool(result.paused) if isinstance(result, ArchiveReport) else result.kind is not errors.RUN_AT_WORK
+            )
+            if is_unchanged and has_failed and name not in self._ended:
+                results[name] = replace(before[name], until=look.time)  # no change is waiting, so none is at risk
         return results
 
     @cached_property
@@ -206,8 +214,7 @@ class TimerArchive:
             return _Look(time, newest_revision(client.kv), client.maintenance.status().database_size_bytes, options)
 
     def _catch_up_in(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, *, prunes: bool) -> ArchiveReport:
-        if look.revision == before.revision and not before.paused:  # without a request to the storage
-            return replace(before, until=look.time)
+        """Continue the archive, even at an unchanged revision: that is also what a host sees after it was reverted."""
         with self._only_one(copy), (copy.opened_for_changes or copy.opened)() as repository:
             state = copy.state_of(repository)
             root = newest_root(archive_directory(state.directory, copy.cluster))
@@ -216,6 +223,8 @@ class TimerArchive:
             if root is None:
                 return self._end(copy, before, HistoryEndsError("no backup was made since `keep_changes` was set"))
             if batch := last_batch_after(repository.store, root, before.other_batch):
+                if not before.other_batch and (reason := self._check_before_handover(copy, repository, look)):
+                    return self._end(copy, before, reason)
                 return self._stand_by(copy, before, look, batch)
             before = replace(before, other_batch="", looks=())
             require_spare_room(
@@ -234,21 +243,10 @@ class TimerArchive:
     def _store_changes(
         self, copy: RepositoryCopy, repository: Repository, before: ArchiveReport, look: _Look, *, prunes: bool
     ) -> ArchiveReport:
-        from backstay.backups.archive.service import catch_up
-
-        status = catch_up(
-            repository,
-            copy.state_of(repository),
-            copy.cluster,
-            look.options,
-            clock=self.clock,
-            entropy=copy.tools.entropy,
-            spill=copy.tools.spill,
-            snapshot=self._snapshot,
-            seconds=_READING_SECONDS,
-            prunes=prunes,
-            pass_on=self.pass_on,
-        )
+        with self._follower(copy, repository, look) as follower:
+            follower.pass_on = self.pass_on
+            follower.catch_up(_READING_SECONDS, attempts=len(look.options.endpoints), prunes=prunes)
+            status = follower.status
         report = replace(before, waiting_bytes=status.waiting_bytes)
         if status.known is None and not status.waiting:
             reason = str(status.problem or "etcd has more changes than one run can read")
@@ -265,6 +263,36 @@ class TimerArchive:
                 self.extended.add(copy.name)
             report = replace(report, last_batch=0 if status.until is None else int(status.until.timestamp()))
         return replace(report, until=status.known, revision=status.revision, paused="")
+
+    def _follower(self, copy: RepositoryCopy, repository: Repository, look: _Look) -> AbstractContextManager[Follower]:
+        from backstay.backups.archive.service import timer_follower
+
+        return timer_follower(
+            repository,
+            copy.state_of(repository),
+            copy.cluster,
+            look.options,
+            clock=self.clock,
+            entropy=copy.tools.entropy,
+            spill=copy.tools.spill,
+            snapshot=self._snapshot,
+        )
+
+    def _check_before_handover(
+        self, copy: RepositoryCopy, repository: Repository, look: _Look
+    ) -> HistoryEndsError | None:
+        """Return the reason for an extra backup if etcd may have lost changes that this host has archived.
+
+        The host that takes over cannot read these batches. If the check is inconclusive, the next backup of this host repeats it.
+        """
+        try:
+            with self._follower(copy, repository, look) as follower:
+                follower.check_history(_READING_SECONDS)
+        except (OtherHistoryError, ForkError) as end:
+            return end
+        except (HistoryEndsError, errors.BackstayError) as problem:
+            _log.info("etcd was not compared with the archive in %s: %s", copy.name, problem)
+        return None
 
     def _stand_by(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, batch: str) -> ArchiveReport:
         """Leave the archive to the host that has stored `batch`, unless that host has stopped."""

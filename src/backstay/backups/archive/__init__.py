@@ -10,5 +10,6 @@ other_hosts    finds the batches of another host, to which a timer leaves the ar
 root_backup    the last backup of this host, which the batches continue
 daily_backup   makes a backup if nobody else has made one for a day
 store_keys     ends the history if the last backup does not name the key of a newer value
+lost_changes   compares the next backup with the batches, to find changes that etcd has lost
 spool_reader   gives the records of the batches to the next backup
 """

@@ -74,6 +74,7 @@ class Cutter:
         self,
         repository: Repository,
         state: WriterState,
+        cluster: str,
         spool: Spool,
         sender: Sender,
         *,
@@ -84,6 +85,7 @@ class Cutter:
         is_of_timer: bool = False,
     ) -> None:
         self._is_of_timer = is_of_timer
+        self._cluster = cluster
         self._repository, self._state, self._spool, self._sender = repository, state, spool, sender
         self._clock, self._entropy, self._spill, self._cut_bytes = clock, entropy, spill, cut_bytes
         self._trust = repository.trust.number
@@ -98,8 +100,10 @@ class Cutter:
         if not roots:
             return None
         tail = self._after(roots[-1])
-        # The last process may have ended before it moved its newest batches to the newest backup.
-        for older in (self._after(root) for root in roots[:-1] if root.lineage == tail.root.lineage):
+        # The last process may have ended before it moved its newest batches to the newest backup. If it has moved some of
+        # them, moving them again would begin a second chain, so the rest is read from etcd.
+        unmoved = [] if tail.batches else roots[:-1]
+        for older in (self._after(root) for root in unmoved if root.lineage == tail.root.lineage):
             if older.cut > tail.cut:
                 with contextlib.suppress(OtherHistoryError):
                     tail = max(tail, self.rebased(older), key=lambda found: found.cut)
@@ -245,14 +249,15 @@ class Cutter:
         """The present keys, and the number of the trust document under which the epoch was made."""
         while True:  # the sender may find a new document meanwhile
             trust = self._repository.trust.number
-            epoch = self._state.epoch(self._repository, self._clock.now(), self._entropy)
+            epoch = self._state.archive_epoch(self._repository, self._cluster, self._clock.now(), self._entropy)
             if trust == self._repository.trust.number:
                 return Sealing(self._repository.id, epoch, self._state.signing_key()), trust
 
     def _forget(self, root: Root) -> None:
-        """Remove the sent batches of other backups than `root`, and the files of older backups."""
+        """Remove the files of older backups than `root`, and the batches of other backups that need no upload any more."""
         old = (entry for entry in self._spool.entries() if (entry.lineage, entry.root) != (root.lineage, root.sequence))
-        self._spool.remove([entry for entry in old if self._sender.is_sent(entry.name)])
+        waiting = {entry.name for entry in self._sender.waiting()}
+        self._spool.remove([entry for entry in old if entry.name not in waiting])
         forget_roots_before(self._spool.directory, root)
 
 

@@ -20,6 +20,16 @@ class OtherHistoryError(HistoryEndsError):
     """etcd has another history than the archive: etcd was restored, or has lost writes. The next backup begins a new lineage."""
 
 
+class ForkError(HistoryEndsError):
+    """The repository has batches that the spool does not continue, because the host was reverted or has lost its spool.
+
+    That says nothing about etcd yet. The next backup compares its snapshot with these batches.
+    """
+
+    def __init__(self) -> None:
+        super().__init__("the repository contains archived changes that this host does not remember")
+
+
 def require_reached(newest: int, end: End) -> None:
     """Raise `OtherHistoryError` if `newest`, the result of a linearizable read, is older than `end`."""
     if newest < end.revision:

@@ -13,12 +13,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from datetime import datetime
 from enum import Enum
 
 from backstay import errors
 from backstay.backups.archive.batch_writer import Cutter, Tail
-from backstay.backups.archive.continuity import HistoryEndsError, OtherHistoryError
+from backstay.backups.archive.continuity import ForkError, HistoryEndsError, OtherHistoryError
 from backstay.backups.archive.intervals import Intervals
 from backstay.backups.archive.member_reader import Members
 from backstay.backups.archive.spool import MOST_BYTES, Spool
@@ -113,7 +114,7 @@ class Follower:
     def status(self) -> FollowerStatus:
         """The present progress."""
         waiting, unsent = self._sender.waiting(), self._sender.problem
-        if not waiting and unsent is None:
+        if not waiting and unsent is None and self._tail is not None and not self._is_forked(self._tail):
             self._stored, self._until = self._cutter.last_revision, self._cutter.last_second
         return FollowerStatus(
             self._state,
@@ -167,10 +168,7 @@ class Follower:
 
         Each of the `attempts` asks another member. This makes no backup, but raises `HistoryEndsError` if one is needed.
         """
-        self._tail = self._cutter.last()
-        if self._tail is None:
-            raise HistoryEndsError("this host has not made a backup yet")
-        self._send(self._tail)
+        self._tail = self._resume()
         if sum(entry.size for entry in self._sender.waiting()) > self._intervals.batch_bytes:
             return  # the repository takes nothing, and the spool must not grow
         deadline = self._clock.monotonic() + seconds
@@ -186,8 +184,43 @@ class Follower:
                 del self._tail.seconds[:-1]
                 self._cutter.cut(self._tail)
             self._send(self._tail)
+        self._require_no_fork(self._tail)
         if prunes:
             self._cutter.prune(self._tail)
+
+    def check_history(self, seconds: float) -> None:
+        """Check that etcd continues the archive of this host, without archiving new changes.
+
+        Raises `HistoryEndsError` as `catch_up` does, and the errors of etcd. `MEMBER_LAGS` means that `seconds` did not suffice.
+        """
+        end = self._resume().end
+        deadline = self._clock.monotonic() + seconds
+        while self._members.read(end, self._intervals.poll) is None:
+            if self._clock.monotonic() >= deadline:
+                raise errors.MEMBER_LAGS.error(f"etcd did not send revision {end.revision} within {seconds:g} seconds")
+
+    def _resume(self) -> Tail:
+        """Upload the batches of earlier runs, and return the tail after them. Raises `HistoryEndsError`."""
+        tail = self._cutter.last()
+        if tail is None:
+            raise HistoryEndsError("this host has not made a backup yet")
+        self._send(tail)
+        self._check_chain(tail)
+        self._require_no_fork(tail)
+        return tail
+
+    def _check_chain(self, tail: Tail) -> None:
+        if self._is_forked(tail):
+            return
+        with suppress(errors.BackstayError):  # the sender repeats the check before it uploads a batch
+            self._sender.check_chain(tail.root.lineage, tail.root.sequence, tail.batches, tail.before)
+
+    def _is_forked(self, tail: Tail) -> bool:
+        return self._sender.is_refused(tail.root.lineage, tail.root.sequence)
+
+    def _require_no_fork(self, tail: Tail) -> None:
+        if self._is_forked(tail):
+            raise ForkError
 
     def _send(self, tail: Tail) -> None:
         """Wait a few seconds for the batches to be sent."""
@@ -202,6 +235,7 @@ class Follower:
             self._tail = self._start()
             return
         try:
+            self._require_no_fork(self._tail)
             if self._failed_reads >= _MOST_FAILED_READS:
                 self._failed_reads = 0
                 raise HistoryEndsError(
@@ -223,6 +257,8 @@ class Follower:
         tail = self._cutter.last()
         if tail is None:
             self._back_up("this host has not made a backup yet")
+        else:
+            self._check_chain(tail)
         return tail
 
     def _back_up(self, reason: str, *, is_other: bool = False) -> None:

@@ -1,50 +1,153 @@
-"""Compares a new backup with the end of this host's archive: etcd may have gone back to a state after the last backup.
+"""Compares a new backup with the changes that this host has archived since its last one, which etcd may have lost.
 
-It is the follower's proof (`continuity`), with a snapshot in the place of a watch. `history.break_check` holds the last backup.
+The batches come from the spool and from the repository, because the spool may have been reverted together with etcd. Normally the
+last batch decides. If etcd has compacted its revisions, all batches are compared with the keys of the snapshot.
+`history.break_check` then holds the last backup.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from itertools import takewhile
+import logging
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.archive.continuity import OtherHistoryError, require_reached, require_same
-from backstay.backups.archive.root_backup import End, end_of
-from backstay.backups.archive.spool import Spool
-from backstay.repository.records import record_of
+from backstay.backups.archive.spool import Entry, Spool
+from backstay.backups.archive.storage_requests import batches_from
+from backstay.backups.create.host_state import WriterState
+from backstay.blobs.interface import Blob
+from backstay.blobs.wrappers.prefetch import ahead
+from backstay.crypto.object_encryption import EpochId, EpochKey
+from backstay.formats.mvcc import decode_key_value
+from backstay.history.archived_changes import ArchiveComparison
+from backstay.history.fingerprint import Fingerprint, KeyKind, kind_of
+from backstay.repository import object_names
+from backstay.repository.archive.batches import Batch, open_batch
+from backstay.repository.lineage.lineage_ids import lineage_of, sequence_of
+from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Repository
-from backstay.runtime import file_status
-from backstay.snapshot.opened import OpenedStore
+from backstay.telemetry.log import describe_failure
+
+_log = logging.getLogger(__name__)
+
+_MOST_AT_ONCE = 2
+"""The number of batches that are read in parallel. Twice as many are in memory, and each may have 8 MiB of records or more."""
 
 
-def archived_end(directory: Path, repository: Repository, backup: str) -> End | None:
-    """The last change after `backup` in the spool at `directory`; None if it has none that can be read."""
-    if not file_status.is_dir(directory):
-        return None
-    try:
-        spool = Spool(directory, repository)
-        following = [entry for entry in spool.entries() if f"{entry.lineage}-{entry.root}" == backup]
-        with_records = [entry for entry in following if entry.start < entry.end]
-        if not with_records:
+class Changes(NamedTuple):
+    """The records of one batch: all changes above the revision `start` up to `end`."""
+
+    start: int
+    end: int
+    records: list[StoredRecord]
+
+
+class OwnBatches:
+    """The batches that this host has written after its backup with the ID `backup`. `directory` contains its spool.
+
+    Creating the object lists the batches, and raises the errors of the storage.
+    """
+
+    def __init__(self, directory: Path, repository: Repository, state: WriterState, backup: str) -> None:
+        self._repository = repository
+        self._state = state
+        self._root = (lineage_of(backup), sequence_of(backup))
+        self._spool: Spool | None = None
+        self._openers: dict[str, Callable[[], Batch | None]] = {
+            blob.name: partial(self._open_stored, blob) for blob in batches_from(repository.store, *self._root, 0)
+        }
+        with suppress(errors.BackstayError):  # a damaged spool must not prevent the backup
+            self._spool = spool = Spool(directory, repository)
+            for entry in spool.entries():
+                if (entry.lineage, entry.root) == self._root:
+                    stored = self._openers.get(entry.name, lambda: None)
+                    self._openers[entry.name] = partial(_open_spooled, spool, entry, stored)
+        state.lend_epochs(repository)
+        numbers = [number for number in map(_number_of, self._openers) if number]
+        self.is_forked = len(set(numbers)) < len(numbers)
+        """Whether the batches form several chains."""
+
+    def newest_first(self) -> Iterator[Changes]:
+        """Yield the changes of each batch that has some and can be read. An unreadable batch is not evidence of a loss."""
+        reads = [partial(self._read, name) for name in sorted(self._openers, key=_number_of, reverse=True)]
+        at_once = min(self._repository.store.features().reads_at_once, _MOST_AT_ONCE)
+        for calls in (reads[:1], ahead(reads[1:], at_once)):  # the last batch usually decides
+            for call in calls:
+                try:
+                    changes = call()
+                except errors.BackstayError as problem:
+                    _log.info("a batch of the archive was not compared with etcd: %s", describe_failure(problem))
+                    if problem.kind.retryable:
+                        return  # each further batch would wait for the same timeout
+                    continue
+                if changes is not None:
+                    yield changes
+
+    def _read(self, name: str) -> Changes | None:
+        batch = self._openers[name]()
+        if batch is None or batch.notes.start == batch.notes.end:
             return None
-        last = with_records[-1]
-        return end_of(last.end, spool.open(last).reader.records())
-    except errors.BackstayError:  # a damaged spool must not prevent the backup
-        return None
+        return Changes(batch.notes.start, batch.notes.end, list(batch.reader.records()))
+
+    def _open_stored(self, blob: Blob) -> Batch | None:
+        """Open a batch of the repository, or return None if this host did not write it after that backup."""
+        batch = open_batch(self._repository, blob.name, blob.size, keys=self._key_of)
+        trust = self._repository.trust
+        writer = trust.writer(batch.notes.writer)
+        own = trust.writer(self._state.signing_key().public)
+        is_own = writer is not None and own is not None and writer.label == own.label  # the key may have been rotated
+        return batch if is_own and batch.notes.root == self._root[1] else None
+
+    def _key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
+        if self._spool is not None:
+            with suppress(errors.KeyUnavailable):
+                return self._spool.key_of(epoch, where)
+        return self._repository.key_of(epoch, where)
 
 
-def missing_change(end: End, snapshot: OpenedStore, newest_revision: Callable[[], int | None]) -> str:
-    """The evidence that the etcd of `snapshot` has left the history that ends with `end`; empty if nothing proves that."""
-    try:
-        if snapshot.revision < end.revision:
-            # The archive may have gone on since the snapshot, so only etcd can tell.
-            if (newest := newest_revision()) is not None:
-                require_reached(newest, end)
-        elif snapshot.compact_revision < end.revision:
-            records = (record_of(*element) for element in snapshot.elements(end.revision))
-            require_same(list(takewhile(lambda record: record.main == end.revision, records)), end)
-    except OtherHistoryError as problem:
-        return str(problem)
+def find_lost_changes(
+    batches: OwnBatches,
+    snapshot: Fingerprint,
+    newest_revision: Callable[[], int | None],
+    *,
+    differs: str,
+    needs_user_keys: bool,
+) -> str:
+    """Return the evidence that the etcd of `snapshot` has lost changes that are in `batches`, or an empty string.
+
+    `differs` is the evidence that the follower has already found. With `needs_user_keys`, the loss does not count if only a
+    control plane has written the archived keys.
+    """
+    if needs_user_keys and not any(_has_user_keys(changes.records) for changes in batches.newest_first()):
+        return ""
+    comparison = ArchiveComparison(snapshot)
+    reached = snapshot.revision
+    for changes in batches.newest_first():
+        if evidence := differs or comparison.contradiction(*changes):
+            return evidence
+        if changes.end > reached:
+            # The archive may have continued since the snapshot, so only the running etcd can decide.
+            if (newest := newest_revision()) is not None and newest < changes.end:
+                return f"etcd is at revision {newest}, but the archive contains changes up to revision {changes.end}"
+            reached = changes.end
+        if comparison.is_conclusive(changes.end) and not batches.is_forked:
+            break
     return ""
+
+
+def _open_spooled(spool: Spool, entry: Entry, open_stored: Callable[[], Batch | None]) -> Batch | None:
+    return spool.open(entry) if spool.is_intact(entry) else open_stored()
+
+
+def _has_user_keys(records: Iterable[StoredRecord]) -> bool:
+    puts = (decode_key_value(record.value) for record in records if not record.tombstone)
+    return any(kind_of(item.key, item.lease) is KeyKind.USER for item in puts)
+
+
+def _number_of(name: str) -> int:
+    """Return the position of a batch in its chain, or 0 for a batch of version 0.2, whose name does not contain it."""
+    parts = object_names.parse_batch(name)
+    return 0 if parts is None else parts.number

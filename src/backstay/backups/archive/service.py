@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -33,7 +33,6 @@ from backstay.backups.room.spare_room import require_spare_room
 from backstay.durable import translated
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.policy.retention.policy import Policy
-from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -90,7 +89,8 @@ def keep_archive(
                 _follow(backups, members, intervals, is_stopped, report)
 
 
-def catch_up(
+@contextmanager
+def timer_follower(
     repository: Repository,
     state: WriterState,
     cluster: str,
@@ -100,11 +100,8 @@ def catch_up(
     entropy: Entropy,
     spill: Path,
     snapshot: SharedSnapshot,
-    seconds: float,
-    prunes: bool,
-    pass_on: Callable[[Sequence[StoredRecord]], None],
-) -> FollowerStatus:
-    """Follow the cluster until the archive has caught up. Raises as `Follower.catch_up` and `opened_follower` do."""
+) -> Iterator[Follower]:
+    """Open the follower for one run of a timer. It takes no backups. Raises as `opened_follower` and `trusted_key` do."""
     trusted_key(repository, state)
     with (
         Members(options, clock, Intervals(), snapshot) as members,
@@ -121,9 +118,7 @@ def catch_up(
             is_of_timer=True,
         ) as follower,
     ):
-        follower.pass_on = pass_on
-        follower.catch_up(seconds, attempts=len(options.endpoints), prunes=prunes)
-        return follower.status
+        yield follower
 
 
 @dataclass(frozen=True, slots=True)
@@ -290,6 +285,7 @@ def opened_follower(
             cutter = Cutter(
                 repository,
                 state,
+                cluster,
                 spool,
                 sender,
                 clock=clock,

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from itertools import groupby
 
 from backstay import errors
-from backstay.blobs.interface import BlobStore, Content, list_after
+from backstay.blobs.interface import Blob, BlobStore, Content, list_after
+from backstay.repository import object_names
 from backstay.repository.lineage.commit import put_run
 
 _FEW_NAMES = 16
@@ -31,6 +32,13 @@ def sizes_in(store: BlobStore, names: Collection[str]) -> dict[str, int]:
         before_first = next(in_folder)[:-1]
         sizes |= {blob.name: blob.size for blob in list_after(store, f"{folder}/", before_first)}
     return {name: sizes[name] for name in names if name in sizes}
+
+
+def batches_from(store: BlobStore, lineage: str, root: int, number: int) -> Sequence[Blob]:
+    """List the batches after the backup with the sequence `root`, from the position `number` in their chain on."""
+    first = object_names.batch(object_names.BatchName(lineage, root, number, 0), "")
+    listed = list_after(store, f"{first.rpartition('/')[0]}/", first)
+    return [blob for blob in listed if object_names.parse_batch(blob.name)]
 
 
 def store_new(store: BlobStore, name: str, content: Content, size: int) -> int:

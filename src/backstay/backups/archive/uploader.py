@@ -4,6 +4,9 @@ A batch counts as sent when the repository has an object with its name and size.
 that the repository never gets a batch before the ones that it continues. Before each batch, the sender looks for a new trust
 document. It never sends a batch with outdated keys: the cutter writes such a batch again.
 
+The sender never forks a chain. If the repository already has other batches at the position of the next one, it refuses all
+further batches after that backup, and the follower restarts the archive with a new backup.
+
 Every few seconds, a listing shows whether the storage has lost a batch of the spool or cut it short. Such a batch is sent again.
 """
 
@@ -18,9 +21,10 @@ from functools import partial
 from backstay import errors
 from backstay.backups.archive.key_slots import create_slots, restore_slots
 from backstay.backups.archive.spool import Entry, Spool
-from backstay.backups.archive.storage_requests import size_in, sizes_in, store_again, store_new
+from backstay.backups.archive.storage_requests import batches_from, size_in, sizes_in, store_again, store_new
 from backstay.crypto.object_encryption import EpochId
 from backstay.errors.suggest import advice
+from backstay.repository import object_names
 from backstay.repository.repository import Repository
 from backstay.runtime.closeable import Closing
 from backstay.runtime.workers import unexpected
@@ -35,6 +39,8 @@ _LONGEST_CHECK_PAUSE = 6
 """The pause between two checks grows at most by this factor."""
 _ATTEMPTS = 3
 """After this many failed attempts to replace a lost file, the archive needs a new backup."""
+type _Backup = tuple[str, int]
+"""The lineage and the sequence of a backup."""
 
 
 class Sender(Closing):
@@ -61,6 +67,10 @@ class Sender(Closing):
         """The sent batches that cannot be restored now, each with the reason."""
         self._failures = Counter[str]()
         self._epochs = set[EpochId]()
+        self._refused = set[_Backup]()
+        """The backups whose chain in the repository the spool does not continue."""
+        self._continued = set[_Backup]()
+        """The backups whose chain was checked for the batches that are being sent now."""
         self._check_at = float("-inf")
         self._has_checked = False
         self._wake, self._is_closed = threading.Event(), threading.Event()
@@ -101,8 +111,25 @@ class Sender(Closing):
         self._thread.join()
 
     def waiting(self) -> Sequence[Entry]:
-        """The batches that were not sent yet, in the order of sending."""
-        return [entry for entry in self._spool.entries() if entry.name not in self._sent]
+        """The batches that are still to be sent, in the order of sending."""
+        unsent = (entry for entry in self._spool.entries() if entry.name not in self._sent)
+        return [entry for entry in unsent if not self.is_refused(entry.lineage, entry.root)]
+
+    def is_refused(self, lineage: str, root: int) -> bool:
+        """Check whether further batches after this backup were found to fork its chain."""
+        return (lineage, root) in self._refused
+
+    def check_chain(self, lineage: str, root: int, length: int, last: str) -> None:
+        """Refuse further batches after a backup if its chain in the repository leaves the local one.
+
+        The local chain has `length` batches, and `last` is the SHA-256 of the last one. Raises the errors of the storage.
+        """
+        is_pending = any((entry.lineage, entry.root) == (lineage, root) for entry in self.waiting())
+        stored = batches_from(self._repository.store, lineage, root, length)
+        if any(object_names.run_sha256(blob.name) != last for blob in stored):
+            self._refused.add((lineage, root))
+        elif not is_pending:
+            self._continued.add((lineage, root))
 
     def is_sent(self, name: str) -> bool:
         """Whether the batch was sent."""
@@ -138,8 +165,23 @@ class Sender(Closing):
             if entry is None or entry is self.held:
                 return
             self._require_room(entry.lineage)
-            self._send(entry)
+            self._check_position(entry)
+            if not self.is_refused(entry.lineage, entry.root):
+                self._send(entry)
+            if not self.waiting():
+                self._continued.clear()  # a virtual machine may be reverted together with this process
             self._problem = self.failing_since = None
+
+    def _check_position(self, entry: Entry) -> None:
+        """Refuse `entry` if the repository has another batch at its position in the chain, or at a later one."""
+        backup = (entry.lineage, entry.root)
+        if backup in self._continued or (name := object_names.parse_batch(entry.name)) is None:
+            return
+        stored = {blob.name for blob in batches_from(self._repository.store, entry.lineage, entry.root, name.number)}
+        if stored <= {own.name for own in self.waiting()}:
+            self._continued.add(backup)
+        else:
+            self._refused.add(backup)
 
     def _send(self, entry: Entry) -> None:
         if entry.epoch not in self._epochs:

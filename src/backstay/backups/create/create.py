@@ -14,7 +14,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.archive.lost_changes import archived_end, missing_change
+from backstay.backups.archive.lost_changes import OwnBatches, find_lost_changes
 from backstay.backups.archive.root_backup import archive_directory, expect_archive, put_root
 from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
 from backstay.backups.assessment.checks import Assessed, assess
@@ -261,14 +261,22 @@ def _compare(target: BackupTarget, check: BreakCheck, content: _Content, options
     return check.begin(new, seed=f"{target.state.directory} {new.time}", may_be_ahead=may_be_ahead)
 
 
-def _lost_changes(target: BackupTarget, content: _Content, options: BackupOptions, last: LastBackup) -> str:
+def _lost_changes(
+    target: BackupTarget, content: _Content, options: BackupOptions, last: LastBackup, needs_user_keys: bool
+) -> str:
     """The evidence that the running etcd lacks what this host has archived after its `last` backup; empty if there is none."""
     if not isinstance(content.source, ReadCluster):  # a file may be of any age
         return ""
     directory = archive_directory(target.state.directory, target.settings.cluster)
-    if (end := archived_end(directory, target.repository, last.id)) is None:
+    if not file_status.is_dir(directory):
         return ""
-    return options.differs or missing_change(end, content.store, content.source.newest_revision)
+    return find_lost_changes(
+        OwnBatches(directory, target.repository, target.state, last.id),
+        content.fingerprint,
+        content.source.newest_revision,
+        differs=options.differs,
+        needs_user_keys=needs_user_keys,
+    )
 
 
 def _write(

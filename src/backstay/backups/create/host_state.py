@@ -188,11 +188,26 @@ class WriterState:
         """The key of today. A change of the repository's trust, or a damaged slot, starts a new key."""
         if not repository.is_sealed:
             return None
-        today, number = _day_of(now), repository.trust.number
+        return self._key_of_days(repository, (_day_of(now),), now, entropy)
+
+    def archive_epoch(self, repository: Repository, cluster: str, now: datetime, entropy: Entropy) -> EpochKey | None:
+        """Return the key for an archive batch: the key of the day of the last full backup if it is usable, otherwise today's.
+
+        A host that is reverted to yesterday's state loses today's key, but must still read its batches to notice lost changes.
+        The host keeps the key of the last full backup anyway.
+        """
+        if not repository.is_sealed:
+            return None
+        days = [_day_of(time) for time in (*self._full_backup_times(self._points(cluster)[-1:]), now)]
+        return self._key_of_days(repository, days, now, entropy)
+
+    def _key_of_days(self, repository: Repository, days: Sequence[int], now: datetime, entropy: Entropy) -> EpochKey:
+        """Return the usable key of the first of `days` that has one, or else create a key for today."""
+        number = repository.trust.number
         self._remove_old_epochs(now)
-        current = (key for _, trust, key in self._epochs() if key and key.id.day == today and trust == number)
         damaged = set(map(object_names.slot_epoch, repository.damage_reports.read()))
-        found = next((key for key in current if key.id not in damaged), None)
+        usable = [key for _, trust, key in self._epochs() if key and trust == number and key.id not in damaged]
+        found = next((key for day in days for key in usable if key.id.day == day), None)
         if found is None:
             found = new_epoch(now, entropy)
             content = f"{number} {found.secret.hex()}\n".encode()
@@ -204,13 +219,17 @@ class WriterState:
         """Keep only the keys of today, of the last backup, and of the archive after it. So an intruder reads no older backup."""
         outdated = [(path, key) for path, _, key in self._epochs() if key is None or key.id.day != _day_of(now)]
         needed: set[int] = set()
-        for point in self._files(_POINT) if outdated else ():
-            with contextlib.suppress(OSError, errors.BackstayError), point.open("rb") as file:
-                based_at = decode_based_at(file, str(point))
-                needed |= {_day_of(based_at), _day_of(based_at + timedelta(days=1))}
+        for based_at in self._full_backup_times(self._files(_POINT) if outdated else ()):
+            needed |= {_day_of(based_at), _day_of(based_at + timedelta(days=1))}
         for path, key in outdated:
             if key is None or key.id.day not in needed:
                 self._remove(path)
+
+    def _full_backup_times(self, points: Iterable[Path]) -> Iterator[datetime]:
+        """Yield the time of the full backup on which each remembered point builds. Unreadable files are skipped."""
+        for point in points:
+            with contextlib.suppress(OSError, errors.BackstayError), point.open("rb") as file:
+                yield decode_based_at(file, str(point))
 
     def kept_epochs(self, repository: Repository) -> list[EpochId]:
         """The daily keys that this host still has for the present recipients."""

@@ -22,6 +22,7 @@ def spans_plain(spans: Sequence[ArchivedSpan]) -> list[dict[str, Plain]]:
             "last_revision": span.last,
             "any_second": not span.is_sampled,
             "hole_until": None if until is None else time_plain(until),
+            "branch_end": span.branch_end or None,
         }
         for span, until in zip(spans, gap_ends(spans), strict=True)
     ]
@@ -43,4 +44,12 @@ def spans_table(spans: Sequence[ArchivedSpan]) -> str:
     ]
     covered = "EVERY CHANGE FROM" if any(span.is_sampled for span in spans) else "ANY SECOND FROM"
     headings = (covered, Cell("TO", "TO (UTC)"), "CLUSTER", "REVISIONS", "THEN A GAP UNTIL")
-    return columns(headings, rows, optional=("REVISIONS",))
+    table = columns(headings, rows, optional=("REVISIONS",))
+    branches = [
+        f"  revisions {span.start}-{span.last}, up to {span.end:%Y-%m-%d %H:%M:%S} UTC: --at {span.branch_end}"
+        for span in spans
+        if span.branch_end
+    ]
+    if not branches:
+        return table
+    return "\n".join([table, "", "The archive is forked. To restore the end of one of its branches:", *branches])

@@ -165,9 +165,9 @@ class Backups:
             return self.candidate(State(point, earlier), backup)
 
         return Candidate(
-            name=f"{self.name}@{point.id}" + ("" if is_backup else f" at revision {revision}"),
+            name=f"{self.name}@{point.id}" + ("" if is_backup else f" at revision {state.address().partition('@')[2]}"),
             kind=Kind.BACKUP if state.window is None else Kind.ARCHIVE,
-            options=SourceOptions(self.name, point.id if is_backup else f"{point.id}@{revision}"),
+            options=SourceOptions(self.name, point.id if is_backup else state.address()),
             fetch=partial(self._restore, state),
             id=point.id,
             time=state.time or state.since or (point.time if is_backup or state.window is not None else None),
@@ -226,6 +226,9 @@ class Backups:
             yield replace(unreachable(name, problem), id=last.id)
         if state.window is not None and state.revision is not None:
             yield self.candidate(state, backup if state.point is last else None)
+        yield from (
+            self.candidate(one, backup) for one in timeline.branch_ends(last) if one.address() != state.address()
+        )
         if locked is not None and (end := timeline.archive_end().time) is not None and end > last.time:
             options = SourceOptions(self.name)
             self.explain(locked)

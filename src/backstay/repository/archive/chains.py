@@ -2,8 +2,11 @@
 
     backup at 100    L(100,140]    L(140,140]    L(140,205]    ...
 
-A follower that has lost its spool begins another chain after the same backup; the longest chain counts. A chain ends where a
-batch is missing, damaged or forged, and `Chain.problem` has the reason. No later moment can be restored from these batches.
+A chain ends where a batch is missing, damaged or forged, and `Chain.problem` has the reason. No later moment can be restored
+from these batches.
+
+Up to version 0.10.0, a host that had been reverted or had lost its spool added a second chain after the same backup. The two
+branches of such a fork may hold different changes under the same revisions, so each of them is a chain that can be restored.
 
 A batch of a revoked key counts if the root key has confirmed it at the revocation, or if a batch that counts continues it. A thief
 with the key can produce neither.
@@ -35,15 +38,18 @@ class Chain(NamedTuple):
     """The newest revision in any readable batch after the backup. It is above `end` if changes lie behind a gap."""
 
 
-def read_chain(
+def read_chains(
     repository: Repository,
     point: Manifest,
     revision: int,
     stored: Sequence[Blob],
     index: BatchIndex,
     is_trusted: Callable[[Batch], bool],
-) -> Chain:
-    """The chain that the batches `stored` form after `point`, whose revision is `revision`. Raises the errors of the storage."""
+) -> list[Chain]:
+    """Return the chains that the batches `stored` form after `point`, whose revision is `revision`, as `chains_of` does.
+
+    Raises the errors of the storage.
+    """
     found, problem, seen = list[Batch](), None, {blob.name for blob in stored}
     while stored:
         known = len(found)
@@ -64,8 +70,9 @@ def read_chain(
         problem = errors.WRITER_REVOKED.error(
             f"`{min(refused)}` is signed by a key that was revoked", where=min(refused)
         )
-    chain = longest([batch for batch in found if batch.sha256 in counting], revision, problem)
-    return chain._replace(reach=max((batch.notes.end for batch in found), default=revision))
+    reach = max((batch.notes.end for batch in found), default=revision)
+    chains = chains_of([batch for batch in found if batch.sha256 in counting], revision, problem)
+    return [chain._replace(reach=reach) for chain in chains]
 
 
 def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch | errors.BackstayError:
@@ -83,10 +90,14 @@ def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch 
     return batch
 
 
-def longest(batches: Sequence[Batch], revision: int, problem: errors.BackstayError | None = None) -> Chain:
-    """The chain from `revision` with the highest end. `problem` is the error of a batch that could not be opened."""
+def chains_of(batches: Sequence[Batch], revision: int, problem: errors.BackstayError | None = None) -> list[Chain]:
+    """Return every chain that starts at `revision`, with the most recently written one last, or else one empty chain.
+
+    `problem` is the error of a batch that could not be opened. All chains get it, because that batch may belong to any of them.
+    """
     by_hash = {batch.sha256: batch for batch in batches}
-    best = Chain((), revision, problem or _swapped(by_hash))
+    problem = problem or _swapped(by_hash)
+    paths: dict[str, list[Batch]] = {}
     for last in sorted(by_hash.keys() - {batch.notes.before for batch in batches}):
         path, before = list[Batch](), last
         while before in by_hash and len(path) < len(by_hash):  # a batch that was copied over another may follow itself
@@ -94,16 +105,21 @@ def longest(batches: Sequence[Batch], revision: int, problem: errors.BackstayErr
             before = path[-1].notes.before
         path.reverse()
         if before:
-            missing = errors.OBJECT_MISSING.error(
+            problem = problem or errors.OBJECT_MISSING.error(
                 f"the archive has a gap: the file whose name ends with `-{before}` is missing",
                 where=path[0].reader.name,
             )
-            best = best._replace(problem=best.problem or missing)
-            continue
-        path = _continuous(path, revision)
-        if path and (path[-1].notes.end, len(path)) > (best.end, len(best.batches)):
-            best = Chain(tuple(path), path[-1].notes.end, best.problem)
-    return best
+        elif path := _continuous(path, revision):
+            paths[path[-1].sha256] = path
+    continued = {batch.notes.before for path in paths.values() for batch in path}
+    branches = sorted((path for last, path in paths.items() if last not in continued), key=_recency)
+    return [Chain(tuple(path), path[-1].notes.end, problem) for path in branches] or [Chain((), revision, problem)]
+
+
+def _recency(path: Sequence[Batch]) -> tuple[int, int, int]:
+    """Order the branches of a fork by time first, because a reverted etcd may not have reached its old revision yet."""
+    last_second = next((batch.notes.seconds[-1][0] for batch in reversed(path) if batch.notes.seconds), 0)
+    return last_second, path[-1].notes.end, len(path)
 
 
 def _counting(batches: Sequence[Batch], is_trusted: Callable[[Batch], bool]) -> set[str]:

@@ -103,7 +103,14 @@ class BatchIndex:
     def last_second(self, point: Manifest) -> int | None:
         """The second in the name of the last batch after `point`, even behind a gap; None if no name refers to `point`."""
         seconds = {parts.number: parts.second for parts, _ in self._numbered.get(point.sequence, ()) if parts.second}
-        return seconds[max(seconds)] if seconds else None
+        if not seconds:
+            return None
+        return max(seconds.values()) if self.is_forked(point) else seconds[max(seconds)]
+
+    def is_forked(self, point: Manifest) -> bool:
+        """Check whether two batches after `point` have the same position, which means that there are several chains."""
+        own = self._numbered.get(point.sequence, ())
+        return len({parts.number for parts, _ in own}) < len(own)
 
     def busy_roots(self) -> set[int]:
         """The sequences of the backups that followers may be following now.
@@ -127,8 +134,10 @@ class BatchIndex:
         numbers = [parts.number for parts, _ in own]
         # The chain that a follower wrote while it was upgraded begins with dated batches.
         number, second = min(numbers) if self._days and point.sequence == min(self._numbered) else 1, 0
+        is_forked = self.is_forked(point)
         while number in seconds:
-            number, second = number + 1, seconds[number] or second
+            second = max(second, seconds[number]) if is_forked else seconds[number] or second
+            number += 1
         return IntactEnd(second, number if number <= max(numbers) else 0)
 
     @property

@@ -14,7 +14,7 @@ from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository import object_names
 from backstay.repository.archive.batches import Batch, open_batch
-from backstay.repository.archive.chains import checked_batch, read_chain
+from backstay.repository.archive.chains import checked_batch, read_chains
 from backstay.repository.archive.index import UNREADABLE, BatchIndex, batches_in
 from backstay.repository.archive.notes import Notes
 from backstay.repository.archive.windows import Window
@@ -49,7 +49,8 @@ class ArchiveReader:
         self._facts: dict[str, PointFacts] = {}
         self._notes: dict[str, Notes | None] = {}
         self._completes: dict[str, Window | None] = {}
-        self._chains: dict[str, Window | None] = {}
+        self._chains: dict[str, tuple[Window, ...]] = {}
+        self._lasts: dict[str, list[Batch | errors.BackstayError]] = {}
         self._windows: dict[str, tuple[Window, ...]] = {}
         self._indexes: dict[str, BatchIndex] = {}
         self._sizes: dict[str, Mapping[str, int]] = {}
@@ -97,14 +98,14 @@ class ArchiveReader:
         return [window for point in self._points for window in self.after(point)]
 
     def after(self, point: Manifest) -> tuple[Window, ...]:
-        """The windows that begin at `point`: the one that a later backup has taken over, and the one of the batches.
+        """The windows that begin at `point`: the one that a later backup has taken over, and one for each chain of batches.
 
         The batches are left out if other windows have all their moments.
         """
         if point.id not in self._windows:
             complete = self._complete(point)
-            chain = self._chain(point) if complete is None or not self._replaces_batches(complete) else None
-            self._windows[point.id] = tuple(filter(None, (complete, chain)))
+            chains = self._chains_after(point) if complete is None or not self._replaces_batches(complete) else ()
+            self._windows[point.id] = chains if complete is None else (complete, *chains)
         return self._windows[point.id]
 
     def needs_batches(self, point: Manifest) -> bool:
@@ -112,6 +113,8 @@ class ArchiveReader:
         complete = self._complete(point)
         if complete is None or complete.next is None or not self._replaces_batches(complete):
             return True
+        if any(isinstance(batch, errors.KeyUnavailable) for batch in self._last_batches(point)):
+            return True  # a reverted host may have taken over only the batches that it remembered
         sizes = self.sizes(point.lineage)
         return any(sizes.get(run.name) != run.size for run in as_stored(complete.next, sizes).runs)
 
@@ -166,13 +169,14 @@ class ArchiveReader:
         """Whether `complete` and the window after it have every moment of the batches after `complete.point`.
 
         Batches go on while the next backup is made. The follower writes these last moments again after the new backup, unless it is
-        killed first.
+        killed first. A backup takes over only one branch of a fork, so it never replaces the batches of a fork.
         """
         assert complete.next is not None
-        following = self._complete(complete.next) or self._chain(complete.next)
+        if self.index(complete.point.lineage).is_forked(complete.point):
+            return False
+        following = self._complete(complete.next) or next(reversed(self._chains_after(complete.next)), None)
         is_continued = following is not None and bool(following.notes)
-        last = self.index(complete.point.lineage).last_of(complete.point)
-        batches = [checked_batch(self._repository, complete.point, blob) for blob in last]
+        batches = self._last_batches(complete.point)
         readable = [batch.notes for batch in batches if not isinstance(batch, errors.BackstayError)]
         if not readable:  # dated batches have no number, so the last one is not known
             return is_continued
@@ -183,23 +187,39 @@ class ArchiveReader:
             for notes in readable
         )
 
-    def _chain(self, point: Manifest) -> Window | None:
-        """The window of the batches after `point`."""
+    def _last_batches(self, point: Manifest) -> list[Batch | errors.BackstayError]:
+        if point.id not in self._lasts:
+            last = self.index(point.lineage).last_of(point)
+            self._lasts[point.id] = [checked_batch(self._repository, point, blob) for blob in last]
+        return self._lasts[point.id]
+
+    def _chains_after(self, point: Manifest) -> tuple[Window, ...]:
+        """Return a window for each chain of batches after `point`, with the most recently written one last."""
         if point.id not in self._chains:
-            self._chains[point.id] = self._attempt(point.id, partial(self._read_chain, point))
+            self._chains[point.id] = self._attempt(point.id, partial(self._read_chains, point)) or ()
         return self._chains[point.id]
 
-    def _read_chain(self, point: Manifest) -> Window | None:
+    def _read_chains(self, point: Manifest) -> tuple[Window, ...]:
         index = self.index(point.lineage)
         if not index.may_follow(point) or not self._has_history(point):
-            return None
+            return ()
         revision = self.facts(point).revision
         stored = index.following(point, self._replaced_at(point))
-        chain = read_chain(self._repository, point, revision, stored, index, self._is_trusted)
-        if not chain.batches and chain.problem is None:
-            return None
-        notes = tuple(batch.notes for batch in chain.batches)
-        return Window(point, revision, chain.end, notes, chain.batches, problem=chain.problem, reach=chain.reach)
+        chains = read_chains(self._repository, point, revision, stored, index, self._is_trusted)
+        return tuple(
+            Window(
+                point,
+                revision,
+                chain.end,
+                tuple(batch.notes for batch in chain.batches),
+                chain.batches,
+                problem=chain.problem,
+                reach=chain.reach,
+                is_branch=len(chains) > 1,
+            )
+            for chain in chains
+            if chain.batches or chain.problem is not None
+        )
 
     def _replaced_at(self, point: Manifest) -> datetime:
         """When the host that made `point` presumably made its next backup."""

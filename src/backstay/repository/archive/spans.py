@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import groupby, zip_longest
 
-from backstay.repository.archive.timeline import Timeline, time_of
+from backstay.repository.archive.timeline import State, Timeline, time_of
 from backstay.repository.archive.windows import Window
 
 
@@ -25,6 +25,8 @@ class ArchivedSpan:
     start: int
     last: int
     is_sampled: bool = False
+    branch_end: str = ""
+    """The value of `--at` for the last state of this span, if it is on one branch of a fork in the archive."""
 
 
 def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
@@ -34,6 +36,9 @@ def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
 
 def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[ArchivedSpan]:
     """The spans of `window`. That of a timer goes on through each backup whose own history reaches back to it."""
+    if window.is_branch:
+        yield from (replace(span, branch_end=State.within(window, span.last).address()) for span in _spans_of(window))
+        return
     if not window.is_sampled:
         yield from _spans_of(window)
         return
@@ -107,4 +112,4 @@ def _touch(one: ArchivedSpan, later: ArchivedSpan) -> bool:
     is_close = (
         (later.begin - one.end).total_seconds() <= 1 and later.start <= one.last + 1 and one.start <= later.last + 1
     )
-    return is_close and one.lineage == later.lineage
+    return is_close and one.lineage == later.lineage and one.branch_end == later.branch_end

@@ -64,6 +64,15 @@ class State(NamedTuple):
             since = window.point.time if before is None else time_of(before)
         return cls(window.point, revision, window.up_to(revision), time, since=since)
 
+    def address(self, *, names_file: bool = False) -> str:
+        """Return the value of `--at` that selects this state. In a fork, or with `names_file`, it also identifies the branch."""
+        if self.revision is None:
+            return self.point.id
+        address = f"{self.point.id}@{self.revision}"
+        if self.window is not None and (names_file or self.window.is_branch):
+            return f"{address}.{self.window.file_id(self.revision)}"
+        return address
+
 
 class Newest(NamedTuple):
     """The newest state that can be restored. `problem` is the error of a batch behind which newer changes may lie."""
@@ -204,10 +213,21 @@ class Timeline:
                 if other is None:
                     found[history] = State.within(window, revision)
                 elif window.batches and not self.agrees(window, other, revision):
-                    found[point.id] = State.within(window, revision)
+                    found[window.file_id(revision)] = State.within(window, revision)
                 elif other.revision is not None and other.time is None:
                     found[history] = other._replace(time=State.within(window, revision).time)
         return list(found.values())
+
+    def in_file(self, revision: int, points: Sequence[Manifest], file_id: str) -> State | None:
+        """Return the state at `revision` in the branch that `State.address` has identified, or None if there is none."""
+        for window in (window for point in points for window in self.after(point)):
+            if window.start < revision <= window.end and window.file_id(revision) == file_id:
+                return State.within(window, revision)
+        return None
+
+    def branch_ends(self, point: Manifest) -> list[State]:
+        """Return the last state of each branch after `point`, oldest first. The list is empty unless the archive is forked."""
+        return [_end_of(window) for window in self.after(point) if window.is_branch and window.end > window.start]
 
     def hides_changes(self, state: State, second: int) -> bool:
         """Whether a gap of the archive lies between `state` and `second`, so that etcd may have changed meanwhile.
@@ -233,7 +253,7 @@ class Timeline:
         own = self.after(last)
         best = _end_of(own[-1]) if own else State(last)
         others = [window for point in self._beside_last() for window in self.after(point) if window.next is None]
-        for window in others:
+        for window in (*(window for window in own[:-1] if window.is_branch), *others):
             revision = self._identity(best)[1]
             if not window.start <= revision < window.end or not self.agrees(window, best, revision):
                 continue
@@ -413,8 +433,8 @@ def _locked_archive(point: Manifest) -> str:
 
 
 def _rolled_back(window: Window, revision: int) -> str:
-    other = fragment("--at {}", f"{window.point.id}@{window.end}")
+    other = fragment("--at {}", State.within(window, window.end).address())
     return (
-        f"the archive of another host has revisions after {revision}, but its clock dates them before this state: either etcd "
-        f"was restored since, or the clocks of the hosts differ; to restore those revisions, use `{other}`"
+        f"another part of the archive has revisions after {revision}, but they are dated before this state: either etcd "
+        f"was restored since, or a clock was wrong; to restore those revisions, use `{other}`"
     )

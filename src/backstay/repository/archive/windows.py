@@ -13,9 +13,12 @@ from itertools import takewhile
 
 from backstay import errors
 from backstay.crypto.object_encryption import ObjectClass
+from backstay.repository import object_names
 from backstay.repository.archive.batches import Batch
 from backstay.repository.archive.notes import Notes, Pair
 from backstay.repository.lineage.manifest import Manifest, RunReference
+
+_ID_DIGITS = 8
 
 
 @dataclass(frozen=True, eq=False)
@@ -35,6 +38,8 @@ class Window:
     """The error of a batch that cannot be used, so that the window ends at `end`; None if there is no such batch."""
     reach: int = 0
     """The newest revision in any readable batch after `point`. It is above `end` if changes lie behind a gap."""
+    is_branch: bool = False
+    """Whether another chain of batches follows `point` too, so that a revision alone may not identify a state."""
 
     @cached_property
     def seconds(self) -> Mapping[int, int]:
@@ -72,6 +77,14 @@ class Window:
         """The last noted second in which etcd had not reached `revision` yet; None if there is none."""
         before = ((noted, second) for second, noted in self.seconds.items() if noted < revision)
         return max(before, default=(0, None))[1]
+
+    def file_id(self, revision: int) -> str:
+        """Return the start of the SHA-256 of the file that describes `revision`. It tells the branches of a fork apart."""
+        if self.next is not None:
+            name = self.next.of_kind(ObjectClass.LOG)[0].name
+        else:
+            name = next(batch.reader.name for batch in self.batches if revision <= batch.notes.end)
+        return object_names.run_sha256(name)[:_ID_DIGITS]
 
     def up_to(self, revision: int) -> Window:
         """This window without the batches after `revision`, so that their damage does not prevent a restore."""

@@ -50,6 +50,9 @@ class KeyHistory:
                 raise self._key_needed(locked)
             if (window := newest.window) is not None:
                 yield from self._in_window(window, window.end)
+            for end in reversed(timeline.branch_ends(timeline.points[-1])):
+                if end.window is not None and end.address() != newest.address():
+                    yield from self._in_window(end.window, end.window.end)
         for number in reversed(range(len(timeline.points))):
             point = timeline.points[number]
             if timeline.is_locked(point):

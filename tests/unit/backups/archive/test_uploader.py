@@ -160,3 +160,20 @@ def test_a_revoked_host_sends_nothing(host: Host) -> None:
     with pytest.raises(errors.WriterRevoked):
         cut_some(host)
     assert stored(host) == before
+
+
+def test_a_process_that_is_reverted_with_its_memory_adds_no_second_chain(host: Host) -> None:
+    cut_some(host)
+    tail, cluster = replace(host.tail, records=[], seconds=[]), host.cluster.copy()
+    forgotten = set(cut_some(host))
+    host.spool.remove([entry for entry in host.spool.entries() if entry.name in forgotten])
+    host.tail, host.cluster = tail, cluster
+    before = stored(host, "runs/")
+    cut_some(host)
+    assert host.sender.is_refused(tail.root.lineage, tail.root.sequence)
+    assert stored(host, "runs/") == before
+
+    host.back_up(host.cluster)
+    cut_some(host)
+    assert not host.lost()
+    assert {entry.root for entry in host.spool.entries()} == {host.tail.root.sequence}

@@ -1,0 +1,105 @@
+"""Compares a state of etcd with the changes in an archive batch. Pure.
+
+These are the rules of `relation` for the case that only a part of the earlier state is known. So the comparison needs neither the
+backup below the batch nor the other batches, which the host may be unable to read.
+"""
+
+from bisect import bisect_right
+from collections.abc import Iterable
+from functools import cached_property
+
+from backstay.formats.mvcc import decode_key_value
+from backstay.history.fingerprint import BUMP_KEY, Fingerprint, key_hash
+from backstay.repository.records import StoredRecord, record_digest
+
+
+class ArchiveComparison:
+    """The comparison of `state` with any number of batches, in any order."""
+
+    def __init__(self, state: Fingerprint) -> None:
+        self._state = state
+
+    def is_conclusive(self, end: int) -> bool:
+        """Check whether the state still has the revision `end`. If it matches, the earlier batches of its chain match too."""
+        return self._state.compact_revision < end <= self._state.revision
+
+    def contradiction(self, start: int, end: int, records: Iterable[StoredRecord]) -> str:
+        """Return the evidence that etcd did not go through these changes, or an empty string if there is none.
+
+        `records` are all changes above the revision `start` up to `end`. Those that are newer than the state are ignored, and
+        so is a missing key, because its deletion may have been compacted.
+        """
+        state = self._state
+        unmatched = self._digests_between(start, end)
+        created = self._created_between(start, end)
+        for record in records:
+            if record.main > state.revision:
+                continue
+            if record.main in created:
+                created[record.main].discard(key_hash(record.key))
+            if record.main <= state.compact_revision and (evidence := self._key_contradiction(record)):
+                return evidence
+            digest = unmatched.pop((record.main, record.sub), None)
+            if digest is None and (record.main <= state.compact_revision or state.records is None):
+                continue
+            if digest != int.from_bytes(record_digest(record)[:8], "big"):
+                return _other_content(record.main)
+        unknown = [main for main, _ in unmatched] + [main for main, keys in created.items() if keys]
+        return _other_content(min(unknown)) if unknown else ""
+
+    def _created_between(self, start: int, end: int) -> dict[int, set[int]]:
+        """Return the hashes of the state's keys that were created in the compacted part of these revisions, by revision."""
+        found: dict[int, set[int]] = {}
+        keys = self._state.keys
+        end = min(end, self._state.compact_revision)
+        if keys is not None and start < end:
+            first, last = (
+                bisect_right(self._by_age, one, key=keys.create_revisions.__getitem__) for one in (start, end)
+            )
+            for at in self._by_age[first:last]:
+                found.setdefault(keys.create_revisions[at], set()).add(keys.hashes[at])
+        return found
+
+    def _digests_between(self, start: int, end: int) -> dict[tuple[int, int], int]:
+        """Return the digests of the state's records in these revisions, by main and sub revision."""
+        if (index := self._state.records) is None:
+            return {}
+        positions = range(bisect_right(index.mains, start), bisect_right(index.mains, end))
+        return {
+            (index.mains[at], index.marks[at] >> 1): index.digests[at] for at in positions if index.keys[at] != BUMP_KEY
+        }
+
+    def _key_contradiction(self, record: StoredRecord) -> str:
+        """Compare a change that etcd has compacted with the present version of its key."""
+        keys = self._state.keys
+        if keys is None or (at := self._positions.get(key_hash(record.key))) is None:
+            return ""
+        if keys.mod_revisions[at] < record.main:
+            return (
+                f"a key in etcd was last modified at revision {keys.mod_revisions[at]}, "
+                f"but the archive contains a change of that key at revision {record.main}"
+            )
+        if keys.mod_revisions[at] == record.main or keys.create_revisions[at] > record.main:
+            return ""
+        if record.tombstone:  # one transaction may delete a key and create it again
+            is_possible = keys.create_revisions[at] == record.main
+        else:
+            item = decode_key_value(record.value)
+            is_same_key = item.create_revision == keys.create_revisions[at]
+            is_possible = item.version < keys.versions[at] if is_same_key else keys.create_revisions[at] == record.main
+        return "" if is_possible else f"a key in etcd did not go through its archived change at revision {record.main}"
+
+    @cached_property
+    def _by_age(self) -> list[int]:
+        """The positions of the state's keys, in the order of their creation."""
+        keys = self._state.keys
+        return [] if keys is None else sorted(range(len(keys.hashes)), key=keys.create_revisions.__getitem__)
+
+    @cached_property
+    def _positions(self) -> dict[int, int]:
+        keys = self._state.keys
+        return {} if keys is None else {key: at for at, key in enumerate(keys.hashes)}
+
+
+def _other_content(revision: int) -> str:
+    return f"revision {revision} has different content in etcd than in the archive"
