@@ -15,10 +15,12 @@ import pytest
 
 from backstay import errors
 from backstay.backups.agent import timer_archive
+from backstay.cli.commands.ctl import check
 from backstay.daemon.agent_run import AgentRun
 from backstay.doctor.repairs.steps import Compact, Machine
 from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
+from backstay.etcd.messages.results import AlarmType
 from backstay.host import LocalHost
 from backstay.resolve.recent_changes import save_before_compaction
 from backstay.runtime.clock import SystemClock
@@ -94,6 +96,7 @@ class Day:
 @pytest.fixture
 def day(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Day]:
     monkeypatch.setattr("backstay.cluster.etcd_binary.USUAL_PLACES", ())
+    monkeypatch.setattr("backstay.defragment.urgency._FREE_DISK_PERCENT", 0)  # the disk of this machine may be full
     with (
         EtcdProcess(peers.newest(), tmp_path / "etcd") as etcd,
         Client(ConnectionOptions.of([etcd.endpoint])) as client,
@@ -408,16 +411,86 @@ def test_the_compaction_of_a_repair_saves_the_changes_too(day: Day) -> None:
     day.require_every_revision()
 
 
-def test_a_compaction_says_so_if_it_drops_changes_and_a_dry_run_saves_nothing(day: Day) -> None:
+def is_compacted(day: Day) -> bool:
+    try:
+        day.client.kv.range(b"/counter", revision=day.revisions[-1] - 1)
+    except errors.RevisionCompacted:
+        return True
+    return False
+
+
+def unmount(day: Day, name: str = "near") -> None:
+    (day.hosts.root / name).rename(day.hosts.root / f"{name}-away")
+
+
+@pytest.mark.parametrize("command", ["defragment", "ctl compaction", "ctl check"])
+def test_unsaved_changes_are_compacted_only_with_the_printed_option(
+    day: Day, command: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(check._SCALE, "s", check._Size(2, 10))
+    day.set_up()
+    newest = day.change()
+    words = {
+        "defragment": ("defragment", "--compact"),
+        "ctl compaction": ("ctl", "compaction", newest),
+        "ctl check": ("ctl", "check", "datascale", "--auto-compact"),
+    }[command] + ("--endpoints", day.etcd.endpoint)
+    day.hosts.must(*words, "--dry-run")
+    assert not day.batches()
+    unmount(day)
+    said = day.hosts.type(*words)
+    assert said.status != 0 and "--allow-unsaved" in said.out + said.err
+    assert not is_compacted(day)
+    said = day.hosts.type(*words, "--allow-unsaved")
+    assert said.status == 0 and "changes that no repository contains" in said.err
+    assert is_compacted(day)
+
+
+def test_a_compaction_needs_no_option_if_one_repository_has_the_changes(day: Day) -> None:
+    day.set_up(("cp1",))
+    day.hosts.must("config", "add", "--to", f"far={day.hosts.root / 'far'}")
+    day.tick()
+    unmount(day, "far")
+    said = day.hosts.type("ctl", "compaction", day.change(), "--endpoints", day.etcd.endpoint)
+    assert said.status == 0 and "could not be saved in far" in said.err
+
+    day.tick()
+    unmount(day)
+    day.change()
+    day.hosts.must("ctl", "compaction", day.revisions[-2], "--endpoints", day.etcd.endpoint)
+
+
+@pytest.mark.parametrize("shortage", ["NOSPACE alarm", "of its quota", "of its disk free"])
+def test_an_etcd_that_is_running_out_of_space_is_compacted_without_a_repository(
+    day: Day, shortage: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     day.set_up()
     day.change()
-    command = ("defragment", "--compact", "--endpoints", day.etcd.endpoint)
-    day.hosts.must(*command, "--dry-run")
-    assert not day.batches()
-    (day.hosts.root / "near").rename(day.hosts.root / "away")
-    said = day.hosts.type(*command)
-    assert said.status == 0
-    assert "the compaction drops changes that are not saved in near" in said.err
+    status = day.client.maintenance.status()
+    if shortage == "NOSPACE alarm":
+        day.client.maintenance.activate_alarm(status.header.member_id, AlarmType.NOSPACE)
+    elif shortage == "of its quota":
+        day.etcd.stop()
+        day.etcd._extra_args = ("--quota-backend-bytes", str(status.database_size_bytes * 11 // 10))
+        day.etcd.start()
+    else:
+        monkeypatch.setattr("backstay.defragment.urgency._FREE_DISK_PERCENT", 101)
+    unmount(day)
+    said = day.hosts.type("ctl", "compaction", day.revisions[-1], "--endpoints", day.etcd.endpoint)
+    assert said.status == 0 and shortage in said.err
+    assert is_compacted(day)
+
+
+def test_a_compaction_takes_an_extra_backup_if_the_archive_service_has_stopped(day: Day) -> None:
+    day.set_up()
+    text = re.sub(r"(?m)^keep_changes.*", "", day.hosts.config.read_text())
+    day.hosts.config.write_text(re.sub(r"(?m)^keep_daily.*", '\\g<0>\narchive = "7d"', text))
+    day.change()
+    day.hosts.must("ctl", "compaction", day.change(), "--endpoints", day.etcd.endpoint)
+    day.require_every_revision()
+    unmount(day)
+    assert day.hosts.type("ctl", "compaction", day.change(), "--endpoints", day.etcd.endpoint).status != 0
+    assert not is_compacted(day)
 
 
 def test_the_compaction_of_another_etcd_with_the_same_advertised_address_stores_nothing_of_it(
@@ -458,6 +531,6 @@ def test_a_compaction_begins_no_backup_to_a_storage_that_has_not_answered(
     attempts: list[object] = []
     monkeypatch.setattr(timer_archive.TimerArchive, "_back_up", lambda _, copies, *rest: attempts.append(copies))
     (day.hosts.root / "near").rename(day.hosts.root / "away")
-    said = day.hosts.type("defragment", "--compact", "--endpoints", day.etcd.endpoint)
+    said = day.hosts.type("defragment", "--compact", "--allow-unsaved", "--endpoints", day.etcd.endpoint)
     assert (said.status, attempts) == (0, [])
-    assert "the compaction drops changes that are not saved in near" in said.err
+    assert "could not be saved in near" in said.err

@@ -213,13 +213,29 @@ def archive_service(machine: RevertedEtcd) -> Iterator[None]:
             process.terminate()
 
 
+def use_service(machine: RevertedEtcd) -> None:
+    config = machine.hosts.config
+    text = re.sub(r"(?m)^keep_changes.*", "", config.read_text())
+    config.write_text(re.sub(r"(?m)^keep_daily.*", '\\g<0>\narchive = "7d"', text))
+
+
+def test_a_compaction_waits_for_a_running_service_instead_of_taking_a_backup(machine: RevertedEtcd) -> None:
+    machine.set_up()
+    use_service(machine)
+    with archive_service(machine):
+        assert wait_until(lambda: any(machine.hosts.root.glob("near/runs/*/log/0*/*/*/*")), SystemClock(), timeout=120)
+        machine.write("/orders/", ORDERS)
+        machine.hosts.must("defragment", "--compact", "--endpoints", machine.etcd.endpoint)
+        assert machine.restored_keys().count("/orders/") == ORDERS
+    assert not machine.hosts.backups(extra=True)
+
+
 @both_reverts
 @pytest.mark.parametrize("compacts", [False, True], ids=["not compacted", "compacted"])
 def test_the_archive_service_finds_a_revert(machine: RevertedEtcd, with_state: bool, compacts: bool) -> None:
     hosts = machine.hosts
     machine.set_up()
-    text = re.sub(r"(?m)^keep_changes.*", "", hosts.config.read_text())
-    hosts.config.write_text(re.sub(r"(?m)^keep_daily.*", '\\g<0>\narchive = "7d"', text))
+    use_service(machine)
     with archive_service(machine):
         machine.write("/morning/")
     machine.take_snapshot()

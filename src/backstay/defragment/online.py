@@ -33,8 +33,8 @@ _POLL_SECONDS = 0.5
 _READ_KEY = b"health"
 _UNKNOWN_OUTCOMES = (errors.DeadlineExceeded, errors.StreamBroken, errors.EndpointUnreachable)
 
-SaveHistory = Callable[[ConnectionOptions], None]
-"""Saves the changes that the archive still lacks. A compaction would drop them for good."""
+SaveHistory = Callable[[ConnectionOptions, int], None]
+"""Saves the changes up to a revision, which a compaction would drop for good. Raises `COMPACTION_REFUSED` if that fails."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +83,7 @@ def require_permission(options: ConnectionOptions, planned: Round, clock: Clock)
 
 def compact(options: ConnectionOptions, revision: int, clock: Clock, save_history: SaveHistory) -> None:
     """Compact the history before `revision`. Keys keep their present values. Does nothing if that history was compacted already."""
-    save_history(options)
+    save_history(options, revision)
     with Client(options, clock=clock) as client, suppress(errors.RevisionCompacted):
         client.kv.compact(revision, physical=True)
 
@@ -168,7 +168,7 @@ def run_round(
 ) -> int:
     """Defragment all members, and call `report` after each. Returns how many alarms were disarmed.
 
-    `root` is that of this host, whose members must have room. Raises `CLUSTER_BUSY`, and `TARGET_FULL`.
+    `root` is that of this host, whose members must have room. Raises `CLUSTER_BUSY`, `COMPACTION_REFUSED` and `TARGET_FULL`.
     """
     with _alone(options, clock, can_write=not planned.has_no_space):
         if compacts:

@@ -19,13 +19,18 @@ _EVERY_ADDRESS = ("0.0.0.0", "::")
 def require_room_for_copy(member: Client, root: Path) -> None:
     """Raise `TARGET_FULL` if the only endpoint of `member` is on this host, and lacks the room. Other disks are unknown."""
     (endpoint,) = member.options.endpoints
-    if (directory := _directory_of_listener(endpoint) or _configured_directory(endpoint, root)) is None:
+    if (directory := local_directory(endpoint, root)) is None:
         return
     status = member.maintenance.status()
     if any("NOSPACE" in alarm for alarm in status.errors):
         return  # all writes fail already, and this is the remedy
     what = f"the copy that the member at {endpoint} makes of its database"
     require_room(directory, status.database_in_use_bytes, what, next_step="make room on this disk first")
+
+
+def local_directory(endpoint: Endpoint, root: Path) -> Path | None:
+    """Return a directory on the disk of the member at `endpoint`, or None if that member is not on this host."""
+    return _directory_of_listener(endpoint) or _configured_directory(endpoint, root)
 
 
 def _configured_directory(endpoint: Endpoint, root: Path) -> Path | None:

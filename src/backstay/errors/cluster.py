@@ -307,6 +307,21 @@ class ClusterNotReady(BackstayError):
 CLUSTER_NOT_READY = ClusterNotReady.kind
 
 
+class CompactionRefused(BackstayError):
+    kind = ErrorKind(
+        code="compaction-refused",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.CLUSTER,
+        meaning="backstay did not compact etcd's history, because it could not save the latest changes in any repository. "
+        "The compaction would have removed overwritten and deleted values for good.",
+        next_step="make a repository available and run the command again; to compact without saving these changes, add "
+        "--allow-unsaved",
+    )
+
+
+COMPACTION_REFUSED = CompactionRefused.kind
+
+
 class DefragmentRefused(BackstayError):
     kind = ErrorKind(
         code="defragment-refused",

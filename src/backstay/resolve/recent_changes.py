@@ -11,8 +11,10 @@ from backstay import errors
 from backstay.config.model import Cluster, Configuration
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, share_an_endpoint
+from backstay.resolve.clusters import host_root
 from backstay.resolve.recovery.configured_backups import clusters_at
 from backstay.resolve.repositories import Access
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter, SilentReporter
 
 if TYPE_CHECKING:
@@ -21,6 +23,8 @@ if TYPE_CHECKING:
     from backstay.backups.create.live_snapshot import ReadCluster
 
 Connect = Callable[[], ConnectionOptions]
+ALLOWED_BY_OPTION = "--allow-unsaved was given"
+"""The `override` of `save_before_compaction` for a command with that option."""
 
 
 def save_recent_changes(cluster: Cluster, access: Access, connect: Connect) -> Mapping[str, ArchiveReport]:
@@ -34,10 +38,18 @@ def save_recent_changes(cluster: Cluster, access: Access, connect: Connect) -> M
     return _archive_of(cluster, access, cache(connect)).catch_up(waits=True)
 
 
-def save_before_compaction(options: ConnectionOptions, environment: Mapping[str, str], reporter: Reporter) -> None:
-    """Save the history of this etcd, if backstay.toml keeps its changes. Every compaction by backstay begins with this.
+def save_before_compaction(
+    options: ConnectionOptions,
+    revision: int,
+    environment: Mapping[str, str],
+    reporter: Reporter,
+    *,
+    override: str = "",
+) -> None:
+    """Save the history of this etcd, if backstay.toml archives its changes. Every compaction by backstay begins with this.
 
-    A failure is only a warning: an etcd that has reached its quota must be compacted, also while a storage is away.
+    Raises `COMPACTION_REFUSED` if no repository has the changes up to `revision`. That is only a warning if etcd is running out of
+    space, or if the caller gives another reason in `override`.
     """
     access = Access.from_arguments((), environment)
     configuration = access.find_configuration()
@@ -45,23 +57,58 @@ def save_before_compaction(options: ConnectionOptions, environment: Mapping[str,
         return
     for cluster in _archived_clusters(configuration, options):
         reporter.note(f"saving the last changes of {cluster.name} before the compaction")
-        for copy, reason in _save_history(cluster, access.of(configuration), options, reporter).items():
-            reporter.warn(f"the compaction drops changes that are not saved in {copy}: {reason}")
+        own = access.of(configuration)
+        reasons, is_saved = _save_history(cluster, own, options, reporter)
+        if not reasons:
+            continue
+        if not is_saved and not _was_saved_before(cluster, own, options, revision):
+            from backstay.defragment.urgency import find_urgency
+
+            why = override or find_urgency(options, SystemClock(), host_root(environment))
+            if not why:
+                raise errors.COMPACTION_REFUSED.error(
+                    f"etcd was not compacted, because the latest changes of {cluster.name} could not be saved in any repository",
+                    why="; ".join(f"{copy}: {reason}" for copy, reason in reasons.items()),
+                )
+            reporter.warn(f"compacting changes that no repository contains, because {why}")
+        for copy, reason in reasons.items():
+            reporter.warn(f"the latest changes could not be saved in {copy} before the compaction: {reason}")
+
+
+def _was_saved_before(cluster: Cluster, access: Access, options: ConnectionOptions, revision: int) -> bool:
+    """Check whether an earlier run of this host has saved `revision`, so that the compaction drops no unsaved change."""
+    from backstay.backups.archive.status_files import read_reports
+    from backstay.backups.create.host_state import furthest_point
+    from backstay.etcd.change_stream import newest_revision
+
+    saved = [report.revision for report in read_reports(access.state_directory, cluster.name).values()]
+    if (point := furthest_point(access.state_directory, cluster.name)) is not None:
+        saved.append(point.revision)
+    with suppress(errors.BackstayError), Client(options) as client:
+        newest = newest_revision(client.kv)
+        return any(revision <= one <= newest for one in saved)  # a higher one belongs to a history that etcd has left
+    return False
+
+
+def _is_archived(cluster: Cluster) -> bool:
+    return cluster.tier.changes is not None or cluster.tier.archive is not None
 
 
 def _archived_clusters(configuration: Configuration, options: ConnectionOptions) -> list[Cluster]:
-    """The clusters with `keep_changes` that may be this etcd. The user may have named another of its members."""
-    if all(cluster.tier.changes is None for cluster in configuration.clusters.values()):
+    """The clusters with an archive that may be this etcd. The user may have named another of its members."""
+    if not any(map(_is_archived, configuration.clusters.values())):
         return []
     urls = [str(endpoint) for endpoint in options.endpoints]
     with suppress(errors.BackstayError), Client(options) as client:
         urls += [url for member in client.cluster.members(linearizable=False).members for url in member.client_urls]
-    return [cluster for cluster in clusters_at(configuration, urls) if cluster.tier.changes is not None]
+    return [cluster for cluster in clusters_at(configuration, urls) if _is_archived(cluster)]
 
 
 def _save_history(
     cluster: Cluster, access: Access, options: ConnectionOptions, reporter: Reporter
-) -> Mapping[str, str]:
+) -> tuple[Mapping[str, str], bool]:
+    """Return the repositories that are missing changes, each with the reason, and whether another repository has them all."""
+    from backstay.backups.agent.service_archive import save_service_history
     from backstay.backups.create.live_snapshot import read_cluster
     from backstay.resolve.deletions import note_deletions, reach_configured
 
@@ -82,7 +129,14 @@ def _save_history(
             yield source
 
     note_deletions(cluster, state, connect)  # only the history tells when a namespace was deleted
-    return archive.save_history(open_source)
+    if cluster.tier.changes is not None:
+        reasons = archive.save_history(open_source)
+    else:
+        seconds = archive.promised.copy_timeout.total_seconds()
+        reasons = save_service_history(
+            archive.copies, open_source, clock=archive.clock, workers=archive.workers, backup_seconds=seconds
+        )
+    return reasons, len(reasons) < len(archive.copies)
 
 
 def _archive_of(cluster: Cluster, access: Access, connect: Connect) -> TimerArchive:

@@ -18,7 +18,7 @@ from backstay.defragment.plan import Round, Turn
 from backstay.durable import LocalDisk
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.recent_changes import save_before_compaction
+from backstay.resolve.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 from backstay.text.values import size_text
 
 
@@ -33,15 +33,19 @@ from backstay.text.values import size_text
 )
 @connection_options
 @switch_option("--compact", help="First compact: remove all revisions but the newest of each key. Ignored with DIR.")
+@switch_option("--allow-unsaved", help="Compact even if the latest changes cannot be saved in any repository.")
 @click.argument("directory", required=False, type=click.Path(path_type=Path), metavar="[DIR]")
-def command(call: Call, *, directory: Path | None, compact: bool, connection: ConnectionSettings) -> None:
+def command(
+    call: Call, *, directory: Path | None, compact: bool, allow_unsaved: bool, connection: ConnectionSettings
+) -> None:
     """Return the unused space in etcd's database to the disk.
 
     A member answers no requests while its database is rewritten, which takes about a second for 100 MB. So all members must be
     healthy. Followers come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is
     cleared. A lock in etcd prevents a second run at the same time, except during the alarm NOSPACE.
 
-    If backstay.toml has `keep_changes`, --compact first saves the changes since the timer's last run.
+    If backstay.toml archives the changes of this cluster, --compact saves the latest ones first. If no repository accepts them,
+    the command stops, unless etcd is running out of space.
 
     With DIR, the command rewrites the database of a stopped member instead.
     """
@@ -67,7 +71,10 @@ def command(call: Call, *, directory: Path | None, compact: bool, connection: Co
         done.append(member)
         call.reporting.note(f"member {member.name} is defragmented and answers again", endpoint=member.endpoint)
 
-    save_history = partial(save_before_compaction, environment=call.environment, reporter=call.reporting)
+    override = ALLOWED_BY_OPTION if allow_unsaved else ""
+    save_history = partial(
+        save_before_compaction, environment=call.environment, reporter=call.reporting, override=override
+    )
     disarmed = run_round(options, planned, clock, compacts=compact, save_history=save_history, report=report, root=root)
     call.show({"members": plain(done), "alarms_disarmed": disarmed}, lambda: _text(done, disarmed))
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import Cell, columns
 from backstay.cli.output.times import time_cell, time_plain
+from backstay.errors.suggest import fragment
 from backstay.repository.archive.spans import ArchivedSpan, gap_ends
 
 
@@ -46,7 +47,8 @@ def spans_table(spans: Sequence[ArchivedSpan]) -> str:
     headings = (covered, Cell("TO", "TO (UTC)"), "CLUSTER", "REVISIONS", "THEN A GAP UNTIL")
     table = columns(headings, rows, optional=("REVISIONS",))
     branches = [
-        f"  revisions {span.start}-{span.last}, up to {span.end:%Y-%m-%d %H:%M:%S} UTC: --at {span.branch_end}"
+        f"  revisions {span.start}-{span.last}, up to {span.end:%Y-%m-%d %H:%M:%S} UTC: "
+        + fragment("--at {}", span.branch_end)
         for span in spans
         if span.branch_end
     ]

@@ -24,6 +24,8 @@ from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress, Reporter, SilentProgress
 
 _log = logging.getLogger(__name__)
+_QUOTA_REACHED = "etcd has reached its quota"
+"""The only situation in which a repair compacts etcd."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,7 +52,9 @@ class DoctorJob:
 
     def executor(self, facts: Facts, progress: Progress) -> Executor:
         """Plans, carries out and undoes the repairs of the etcd with these `facts`."""
-        save_history = partial(save_before_compaction, environment=self.environment, reporter=self.reporter)
+        save_history = partial(
+            save_before_compaction, environment=self.environment, reporter=self.reporter, override=_QUOTA_REACHED
+        )
         machine = Machine(self.host, self.disk, self.clock, facts.options, save_history)
         return Executor(
             machine, self._examine_during_repair, progress, has_driver=self.has_driver, data_dir=facts.selected_dir

@@ -9,6 +9,7 @@ import asyncio
 from typing import NamedTuple
 
 from backstay.cli.commands.ctl.decorator import (
+    ALLOW_UNSAVED_HELP,
     BAD_FEATURE,
     INVALID_INPUT,
     Ctl,
@@ -20,7 +21,7 @@ from backstay.cli.commands.ctl.decorator import (
     text,
 )
 from backstay.cli.error_handler import EtcdctlFailure
-from backstay.errors import BackstayError
+from backstay.errors import BackstayError, CompactionRefused
 from backstay.etcd.client import Client
 from backstay.etcd.messages import methods
 from backstay.etcd.messages.transactions import prefix_end
@@ -54,8 +55,16 @@ _SCALE = {"s": _Size(50, 10_000), "m": _Size(200, 100_000), "l": _Size(500, 1_00
 @text("--prefix", default="/etcdctl-check-perf/", help="The prefix for the keys of the check.", metavar="PREFIX")
 @flag("--auto-compact", help=_COMPACT_HELP)
 @flag("--auto-defrag", help=_DEFRAG_HELP)
+@flag("--allow-unsaved", help=ALLOW_UNSAVED_HELP)
 def performance(
-    *, ctl: Ctl, words: tuple[str, ...], load: str, prefix: str, auto_compact: bool, auto_defrag: bool
+    *,
+    ctl: Ctl,
+    words: tuple[str, ...],
+    load: str,
+    prefix: str,
+    auto_compact: bool,
+    auto_defrag: bool,
+    allow_unsaved: bool,
 ) -> int:
     """Write keys at a steady rate for a minute, and check whether the cluster is fast enough."""
     size = _size(_PERF, load)
@@ -66,7 +75,9 @@ def performance(
     with ctl.client() as client:
         _refuse_keys(client, prefix)
         found = _put(ctl, client, wanted, int(_SECONDS * size.puts))
-        is_clean = _clean_up(ctl, client, prefix, auto_compact=auto_compact, auto_defrag=auto_defrag)
+        is_clean = _clean_up(
+            ctl, client, prefix, auto_compact=auto_compact, auto_defrag=auto_defrag, allow_unsaved=allow_unsaved
+        )
     verdicts = (
         (
             found.rate > _ENOUGH * size.puts,
@@ -100,8 +111,16 @@ def performance(
 @text("--prefix", default="/etcdctl-check-datascale/", help="The prefix for the keys.", metavar="PREFIX")
 @flag("--auto-compact", help=_COMPACT_HELP)
 @flag("--auto-defrag", help=_DEFRAG_HELP)
+@flag("--allow-unsaved", help=ALLOW_UNSAVED_HELP)
 def data_scale(
-    *, ctl: Ctl, words: tuple[str, ...], load: str, prefix: str, auto_compact: bool, auto_defrag: bool
+    *,
+    ctl: Ctl,
+    words: tuple[str, ...],
+    load: str,
+    prefix: str,
+    auto_compact: bool,
+    auto_defrag: bool,
+    allow_unsaved: bool,
 ) -> int:
     """Write many keys, and print how much memory the first endpoint needs for them."""
     size = _size(_SCALE, load)
@@ -118,7 +137,9 @@ def data_scale(
         )
         found = _put(ctl, client, wanted, size.puts)
         after = _memory(client, "after")
-        is_clean = _clean_up(ctl, client, prefix, auto_compact=auto_compact, auto_defrag=auto_defrag)
+        is_clean = _clean_up(
+            ctl, client, prefix, auto_compact=auto_compact, auto_defrag=auto_defrag, allow_unsaved=allow_unsaved
+        )
     _say_failures(found)
     if found.failures:
         return 1
@@ -156,7 +177,9 @@ def _memory(client: Client, when: str) -> float:
     return memory
 
 
-def _clean_up(ctl: Ctl, client: Client, prefix: str, *, auto_compact: bool, auto_defrag: bool) -> bool:
+def _clean_up(
+    ctl: Ctl, client: Client, prefix: str, *, auto_compact: bool, auto_defrag: bool, allow_unsaved: bool
+) -> bool:
     """Delete the keys. Returns False if that fails."""
     request = rpc.DeleteRangeRequest(key=prefix.encode(), range_end=prefix_end(prefix.encode()))
     try:
@@ -166,7 +189,11 @@ def _clean_up(ctl: Ctl, client: Client, prefix: str, *, auto_compact: bool, auto
         return False
     if auto_compact:
         revision = deleted.header.revision
-        ctl.save_history(client)
+        try:
+            ctl.save_history(client, revision, allow_unsaved=allow_unsaved)
+        except CompactionRefused as problem:  # the results of the test are still printed
+            say(f"FAIL: {problem}; {problem.next_step}")
+            return False
         say(f"Compacting with revision {revision}")
         client.exchange(methods.COMPACT, rpc.CompactionRequest(revision=revision, physical=True))
         say(f"Compacted with revision {revision}")

@@ -55,6 +55,8 @@ BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4
 CHANGE_FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.FIELDS, EtcdFormat.PROTOBUF, EtcdFormat.YAML)
 """The formats for answers to changes: all but a table."""
 
+ALLOW_UNSAVED_HELP = "Compact even if the latest changes cannot be saved in any repository of backstay.toml."
+
 _FORMAT_VARIABLES = ("BACKSTAY_OUTPUT", "ETCDCTL_WRITE_OUT")
 _HEX_VARIABLES = ("BACKSTAY_HEX", "ETCDCTL_HEX")
 _COMPACTED = "etcdserver: mvcc: required revision has been compacted"
@@ -120,12 +122,14 @@ class Ctl:
                 for text, endpoint in zip(texts, endpoints, strict=True)
             ]
 
-    def save_history(self, client: Client) -> None:
-        """Save the changes that the archive lacks, because a compaction follows."""
-        from backstay.resolve.recent_changes import save_before_compaction
+    def save_history(self, client: Client, revision: int, *, allow_unsaved: bool) -> None:
+        """Save the changes that the archive lacks, because a compaction at `revision` follows. Raises `COMPACTION_REFUSED`."""
+        from backstay.resolve.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 
         if not self.dry_run:
-            save_before_compaction(client.options, invocation.current().environment, self.reporting)
+            override = ALLOWED_BY_OPTION if allow_unsaved else ""
+            environment = invocation.current().environment
+            save_before_compaction(client.options, revision, environment, self.reporting, override=override)
 
     def defragment(self, member: Client) -> None:
         """Defragment the member of one of `endpoint_clients`. Unlike etcdctl, this raises `TARGET_FULL` for a lack of room."""

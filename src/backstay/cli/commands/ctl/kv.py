@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from backstay.cli.commands.ctl.decorator import (
+    ALLOW_UNSAVED_HELP,
     BAD_ARGUMENTS,
     BAD_FEATURE,
     Ctl,
@@ -153,7 +154,8 @@ def delete(*, ctl: Ctl, words: tuple[str, ...], is_range: bool, **flags: Any) ->
 )
 @arguments("REVISION")
 @flag("--physical", help="Wait until the old records are deleted from the database.")
-def compaction(*, ctl: Ctl, words: tuple[str, ...], physical: bool) -> None:
+@flag("--allow-unsaved", help=ALLOW_UNSAVED_HELP)
+def compaction(*, ctl: Ctl, words: tuple[str, ...], physical: bool, allow_unsaved: bool) -> None:
     """Remove the history before REVISION."""
     if len(words) != 1:
         bad_arguments("compaction command needs 1 argument")
@@ -163,7 +165,7 @@ def compaction(*, ctl: Ctl, words: tuple[str, ...], physical: bool) -> None:
         raise EtcdctlFailure(str(problem), 1) from None
     request = rpc.CompactionRequest(revision=revision, physical=physical)
     with ctl.client() as client:
-        ctl.save_history(client)
+        ctl.save_history(client, revision, allow_unsaved=allow_unsaved)
         response = ctl.change(
             client, methods.COMPACT, request, f"remove the history before revision {revision}", forms=tuple(EtcdFormat)
         )
