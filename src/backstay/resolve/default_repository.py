@@ -18,7 +18,9 @@ from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.repository_names import Named, configuration_file
 from backstay.runtime import file_status
 
-_ID = re.compile(r"(?P<lineage>[0-9a-f]{4,16}(?=-)|[0-9a-f]{8,16})(?:-(?P<sequence>[0-9]+))?(?:@[0-9]+)?")
+_ID = re.compile(
+    r"(?P<lineage>[0-9a-f]{4,16}(?=-)|[0-9a-f]{8,16})(?:-(?P<sequence>[0-9]+))?(?:@[0-9]+(?:\.[0-9a-f]{8})?)?"
+)
 _LATEST = re.compile(r"latest(?:~[0-9]+)?")
 _LINEAGE_DIGITS = 16
 

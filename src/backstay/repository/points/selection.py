@@ -6,6 +6,7 @@
     5d1c9f3a77e2b014          the newest point of this lineage
     120431                    the revision of a point, or an older revision in its history
     5d1c9f3a@120431           a revision of this point, or of this lineage
+    5d1c9f3a@120431.77aa01ce  the same in one branch of a forked archive, as `backstay list --archive` shows it
     2026-11-25T00:10          a time, here any time in that minute; in UTC, or with an offset (+02:00)
     2026-11-25T00:10:07       a second; if no backup was made in it, the archive may have the revision of that second
     20261125                  the day, if the revisions of all points are lower than this number
@@ -49,7 +50,7 @@ _WORDS = (LATEST, "yesterday", "today")
 _EARLIER = re.compile(r"latest~([0-9]{1,5})", re.IGNORECASE)
 _BEFORE_DELETE = re.compile(r"before-delete[: ](.+)", re.DOTALL)
 _ID = re.compile(r"[0-9a-f]{4,16}(-[0-9]+)?")
-_REVISION_OF = re.compile(r"([0-9a-f]{4,16}(?:-[0-9]+)?)@([0-9]{1,19})")
+_REVISION_OF = re.compile(r"([0-9a-f]{4,16}(?:-[0-9]+)?)@([0-9]{1,19})(?:\.([0-9a-f]{8}))?")
 _REVISION = re.compile(r"[0-9]{1,19}")
 _SECONDS = range(1_420_070_400, 2_000_000_000)
 """A number in this range may be a time in seconds since 1970, from the years 2015 to 2033."""
@@ -85,6 +86,8 @@ def choose(
     timeline = (timeline or Timeline(repository, points)) if within_history else None
     wanted, now = wanted.strip(), now or SystemClock().now()
     if found := _REVISION_OF.fullmatch(wanted):
+        if found[3]:
+            return _in_branch(timeline, _with_id(points, found[1]), int(found[2]), found[3])
         return _at_revision(repository, _with_id(points, found[1]), int(found[2]), timeline)
     if wanted.lower() == LATEST:
         return State(_by_age(repository, points)[-1])
@@ -347,6 +350,17 @@ def _problem_text(timeline: Timeline) -> str:
     return "".join(f"; {problem}" for problem in timeline.problems[-1:])
 
 
+def _in_branch(timeline: Timeline | None, points: Sequence[Manifest], revision: int, file_id: str) -> State:
+    if timeline is not None and (state := timeline.in_file(revision, points, file_id)) is not None:
+        return state
+    if timeline is not None and timeline.missing_key is not None:
+        raise timeline.missing_key
+    raise errors.POINT_NOT_FOUND.error(
+        f"the archive has no branch `{file_id}` that contains revision {revision}",
+        next_step=advice("list the branches with `backstay list REPO --archive`"),
+    )
+
+
 def _at_revision(repository: Repository, points: Sequence[Manifest], revision: int, timeline: Timeline | None) -> State:
     """The point with this revision, otherwise the first point whose history contains it, otherwise the moment in the archive.
 
@@ -355,6 +369,12 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     known = timeline or Timeline(repository, points)
     points, locked = _by_key(known, points)
     found = known.at_revision(revision, points, only_backups=timeline is None)
+    if len({state.point.id for state in found}) < len(found):
+        addresses = (fragment("--at {}", state.address(names_file=True)) for state in found)
+        raise errors.POINT_NOT_FOUND.error(
+            f"revision {revision} is ambiguous, because the archive is forked and its branches contain different changes",
+            next_step="specify one of them: " + " or ".join(f"`{address}`" for address in addresses),
+        )
     if len(found) > 1:
         several = ", ".join(f"{state.point.id} of {state.point.cluster}" for state in found[-_SHOWN:])
         raise errors.POINT_NOT_FOUND.error(
