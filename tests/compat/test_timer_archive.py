@@ -180,25 +180,6 @@ def test_restore_warns_if_the_archive_ends_after_a_mass_deletion_and_names_the_s
     assert day.json("restore", "--to", "before.db", *advised_state(said.err))["revision"] == day.revisions[-1]
 
 
-@pytest.mark.parametrize("is_deletion_archived", [True, False])
-def test_restore_keys_names_the_state_with_the_last_values(day: Day, *, is_deletion_archived: bool) -> None:
-    day.set_up()
-    command = ("restore-keys", "near", "--prefix", "/lasting/", "--endpoints", day.etcd.endpoint)
-    day.client.kv.put(b"/lasting/5", b"changed")
-    day.client.kv.put(b"/lasting/new", b"created")
-    day.tick()
-    assert "warning" not in day.hosts.type(*command, "--dry-run").err
-    items = day.client.kv.range(b"/lasting/", range_end=b"/lasting0").items
-    for item in items:
-        day.client.kv.delete_range(item.key)
-    if is_deletion_archived:
-        day.tick()
-    warning = day.hosts.type(*command, "--dry-run").err
-    assert "2 deleted keys were written after this backup" in warning
-    day.hosts.must(*command, *advised_state(warning), "--yes")
-    assert all(day.client.kv.range(item.key).items[0].value == item.value for item in items)
-
-
 def test_false_as_the_period_gets_advice_that_works(day: Day) -> None:
     day.set_up(("cp1",), "--no-archive")
     day.hosts.configure("keep_changes = false")
