@@ -9,13 +9,17 @@ import functools
 import os
 import re
 import time
+from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
 from backstay.errors.suggest import ROUTINE, suggest
+from backstay.runtime import file_status
 
 FSTAB = Path("/etc/fstab")
+UNITS = Path("/etc/systemd/system")
 _SHARES = ("nfs", "cifs", "smb", "ceph", "glusterfs", "fuse", "sshfs", "autofs")
 _MOUNTED = Path("/proc/self/mountinfo")
 _MOUNTS = Path("/proc/self/mounts")
@@ -85,16 +89,26 @@ def mounted_devices() -> dict[str, int]:
     return {_plain(row[4]): os.makedev(*map(int, row[2].split(":"))) for row in _rows(_MOUNTED)}
 
 
-def unmounted(path: str | Path, table: Path = FSTAB) -> str:
-    """The mount point above `path`, or `path` itself, that `table` lists and at which nothing is mounted; otherwise empty."""
-    points = {entry.point for entry in read_mount_table(table)}
+def points_of_units(units: Path) -> Iterator[str]:
+    """Yield the mount points of the systemd mount units in the directory `units`, except the disabled ones."""
+    enabled = {path.stem for kind in ("mount", "automount") for path in file_status.glob(units, f"*.*/*.{kind}")}
+    for unit in sorted(file_status.glob(units, "*.mount")):
+        with suppress(OSError):
+            text = unit.read_text("utf-8", "replace")
+            if unit.stem in enabled or "[Install]" not in text:
+                yield from map(os.path.normpath, re.findall(r"^Where=(.*\S)", text, re.MULTILINE))
+
+
+def unmounted(path: str | Path, table: Path = FSTAB, units: Path = UNITS) -> str:
+    """Return the mount point at or above `path` that `table` or a unit configures, if nothing is mounted there; otherwise empty."""
+    points = {*(entry.point for entry in read_mount_table(table)), *points_of_units(units)}
     absolute = Path(os.path.abspath(path))
     above = next((str(ancestor) for ancestor in (absolute, *absolute.parents) if str(ancestor) in points), "/")
     return "" if above == "/" or is_mounted(above) else above
 
 
 def require_mounted(path: str | Path, consequence: str = "the backup would be stored") -> None:
-    """Raise `STORAGE_ABSENT` if /etc/fstab has a disk or share for `path` that is not mounted."""
+    """Raise `STORAGE_ABSENT` if /etc/fstab or a unit has a disk or share for `path` that is not mounted."""
     if point := unmounted(path) or unmounted(os.path.realpath(path)):
         why, step = not_mounted(point)
         raise errors.STORAGE_ABSENT.error(
@@ -104,6 +118,9 @@ def require_mounted(path: str | Path, consequence: str = "the backup would be st
 
 def not_mounted(point: str) -> tuple[str, str]:
     """The reason and the next step for a mount point at which nothing is mounted."""
+    if point in points_of_units(UNITS):
+        start = suggest(ROUTINE, "systemctl start {}", point)
+        return f"a systemd unit has a disk or share for `{point}`, but it is not mounted", f"mount it first: `{start}`"
     why = f"/etc/fstab has a disk or share for `{point}`, but it is not mounted"
     return why, f"mount it first: `{suggest(ROUTINE, 'mount {}', point)}`"
 

@@ -19,7 +19,7 @@ from backstay.repository.repository import Repository, open_repository
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.resolve.identities import read_identity
 from backstay.resolve.kits import Kits, kit_files_in, readable_kits
-from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
+from backstay.resolve.repositories import Access, opened_repository, opened_store, remembered_repository, state_of
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter
 
@@ -50,14 +50,23 @@ class SetupKeys(NamedTuple):
 
 
 def setup_keys(
-    entries: Iterable[RepositoryEntry], access: Access, reporter: Reporter, kit_file: Path | None, directory: Path
+    entries: Iterable[RepositoryEntry],
+    access: Access,
+    reporter: Reporter,
+    kit_file: Path | None,
+    directory: Path,
+    *,
+    lost: RepositoryEntry | None = None,
 ) -> SetupKeys | None:
     """The keys of the first encrypted repository to which this host writes. Its kit is `kit_file`, or may lie in `directory`.
 
-    Such a host remembers the root key, so somebody who controls the storage cannot slip in a recipient.
+    Such a host remembers the root key, so somebody who controls the storage cannot slip in a recipient. If no repository of
+    `entries` qualifies, the keys are those that this host remembers of the repository `lost`, which is being created again.
     Raises `SIGNING_KEY_INVALID` for a wrong `kit_file`, and if the kit is missing although it has replaced another one.
     """
     written = dict(_written_by_host(entries, access, reporter))
+    if not written and lost is not None:
+        written = dict(_remembered_by_host(lost, access))
     if not written:
         return None
     model, repository = next(iter(written.items()))
@@ -92,6 +101,13 @@ def _written_by_host(
             continue
         if is_written:
             yield entry, repository
+
+
+def _remembered_by_host(entry: RepositoryEntry, access: Access) -> Iterator[tuple[RepositoryEntry, Repository]]:
+    with opened_store(entry.location, access, read_only=True) as store:
+        repository = remembered_repository(entry.location, store, access)
+    if repository is not None and repository.is_sealed:
+        yield entry, repository
 
 
 def check_identities(entries: Iterable[RepositoryEntry], access: Access) -> Mapping[str, bool | errors.BackstayError]:

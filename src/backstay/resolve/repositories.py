@@ -398,6 +398,7 @@ def opened_repository(
 
             explain_location(problem, location, may_be_new=not (read_only or reads_only_new or name or access.named))
             name_repositories_in_bucket(problem, location, access.credentials(location))
+            _explain_loss(problem, location, store, access)
             raise
         if not repository.is_sealed:
             reporter.warn(
@@ -454,6 +455,25 @@ def opened_repository(
         except errors.KeyUnavailable as problem:
             explain_key(problem, access, has_read=bool(identities), has_asked=bool(more))
             raise
+
+
+def _explain_loss(problem: errors.BackstayError, location: str, store: BlobStore, access: Access) -> None:
+    if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
+        return
+    from backstay.resolve.lost_repository import explain_lost_repository
+
+    if (lost := remembered_repository(location, store, access)) is not None:
+        explain_lost_repository(problem, access.storage_name(location), lost)
+
+
+def remembered_repository(location: str, store: BlobStore, access: Access) -> Repository | None:
+    """Return the documents that this host has kept of the configured repository in `store`, if it has written backups there."""
+    from backstay.resolve.lost_repository import lost_repository
+
+    configuration, name = access.find_configuration(), access.storage_name(location)
+    if configuration is None or not name:
+        return None
+    return lost_repository(access.of(configuration).state_directory, configuration, name, store.location)
 
 
 @contextmanager

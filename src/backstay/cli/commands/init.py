@@ -197,14 +197,13 @@ def _with_existing_keys(
 def _with_keys_of_setup(
     options: InitOptions, call: RepositoryCall, root_key: Path | None, *, has_label: bool
 ) -> InitOptions:
-    """Take over the keys of the cluster's other repositories."""
+    """Take over the keys of the cluster's other repositories, or of the repository that used to be at this location."""
     if (named := call.access.named) is None:
         return options
     clusters = named.configuration.clusters_of(named.entry.name)
     others = [entry for cluster in clusters for entry in cluster.repositories if entry != named.entry]
-    if len(clusters) != 1:
-        return options
-    existing = setup_keys(others, call.access, call.reporting, root_key, named.file.resolve().parent)
+    models = others if len(clusters) == 1 else ()
+    existing = setup_keys(models, call.access, call.reporting, root_key, named.file.resolve().parent, lost=named.entry)
     if existing is None:
         return options
     call.reporting.note(f"the keys of {existing.model.name} will open this repository")

@@ -1,0 +1,59 @@
+"""Handles a configured location that used to hold a repository and is now empty.
+
+The share may only be unmounted, so the advice covers that cause first. `init` is harmless in that case, because it refuses a
+location that is not empty or lies below a configured mount point that is not mounted.
+
+The advice is not to `copy` another repository there. The copy would have the same ID as its source, and other hosts would take
+the two for one repository that is rolled back again and again.
+"""
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import datetime
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.create.host_state import WriterState
+from backstay.config.model import Configuration
+from backstay.durable import LocalDisk
+from backstay.errors.suggest import OWN, advice, suggest
+from backstay.repository import object_names
+from backstay.repository.repository import Repository, open_repository
+
+
+def lost_repository(state: Path, configuration: Configuration, name: str, location: str) -> Repository | None:
+    """Return this host's copy of the description and trust documents of the repository that it last wrote at `location`.
+
+    `location` has the form of `BlobStore.location`. Returns None if this host has never stored a backup there.
+    """
+    with suppress(OSError, errors.BackstayError):
+        writers = _writers_at(state, [cluster.name for cluster in configuration.clusters_of(name)], location)
+        _, newest = max(writers, key=lambda found: found[0], default=(None, None))
+        if newest is not None and (documents := newest.root_documents()) is not None:
+            return open_repository(documents, (), roots=newest.roots())
+    return None
+
+
+def explain_lost_repository(problem: errors.BackstayError, name: str, lost: Repository) -> None:
+    """Add the command that creates the repository `name` again to the next step of `problem`."""
+    command = suggest(OWN, "backstay init {} --root-key KIT", name)
+    if not lost.is_sealed:
+        command = suggest(OWN, "backstay init {} --root-key KIT --plaintext", name)
+    problem.next_step = advice(
+        "{}. If the repository has been destroyed, create an empty one with the same keys: `{}`, where KIT is the recovery kit",
+        problem.next_step,
+        command,
+    )
+    if sum(writer.revoked is None for writer in lost.trust.writers) > 1:
+        admit = suggest(OWN, "backstay admit {} --root-key KIT", name)
+        problem.next_step = advice("{}. Then run `{}` on each of the other hosts", problem.next_step, admit)
+
+
+def _writers_at(state: Path, clusters: list[str], location: str) -> Iterator[tuple[datetime, WriterState]]:
+    """Yield the time of each remembered backup at `location`, with this host's state of its repository."""
+    for directory in state.iterdir():
+        if re.fullmatch(object_names.REPOSITORY, directory.name):
+            writer = WriterState(state, directory.name, LocalDisk()).at(location)
+            backups = (backup for cluster in clusters for backup in writer.last_backups(cluster).read())
+            yield from ((backup.time, writer) for backup in backups if backup.location == location)
