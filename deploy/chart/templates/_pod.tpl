@@ -6,6 +6,7 @@ The pods, as src/backstay/backups/deploy/pod.py describes them. `backstay.pod` g
     command       the container's program and its arguments
     maintains     the pod gets the identity, and no access to etcd
     restarts      the pod never ends; it finds its signing key by a variable
+    schedule      the schedule of the pod's CronJob, if it has one
 */}}
 
 {{- define "backstay.pod" -}}
@@ -46,6 +47,9 @@ containers:
       {{- end }}
       {{- if and .restarts .description.signingKey }}
       - {name: BACKSTAY_SIGNING_KEY, value: /run/secrets/backstay/signing.key}
+      {{- end }}
+      {{- with .schedule }}
+      - {name: BACKSTAY_RUN_SCHEDULE, value: {{ quote . }}}
       {{- end }}
     envFrom:
       - secretRef: {name: {{ $values.secrets.credentials | default .description.name }}, optional: true}

@@ -78,7 +78,7 @@ def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: dateti
     """The verdict of `status` as a sentence about the `backups`, which must be sorted, the oldest first."""
     regular = [backup for backup in backups if not backup.is_extra]
     found = _about_backups(regular or backups, status, now)
-    if status is None or not status.troubles:
+    if status is None or not summary(status):
         return found
     if not found.code:
         return found._replace(sentence=f"{found.sentence}, but {summary(status)}")
@@ -146,9 +146,10 @@ def is_only_newest_readable(backups: Sequence[Backup]) -> bool:
 
 
 def failed_ids(status: ClusterStatus | None) -> frozenset[str]:
-    """The ids of the backups that failed their last verification."""
-    states = [copy.state for copy in status.copies] if status is not None else []
-    return frozenset(state.failed.point for state in states if state is not None and state.failed is not None)
+    """Return the IDs of the backups that are known to be corrupt."""
+    states = [copy.state for copy in status.copies if copy.state is not None] if status is not None else []
+    failed = (state.failed.point for state in states if state.failed is not None)
+    return frozenset(failed).union(*(state.corrupt for state in states))
 
 
 def _subject(backup: Backup, now: datetime, otherwise: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -12,8 +12,11 @@ from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.alerts import read_etcd_health, sent_alerts
+from backstay.backups.agent.corruption_watch import CorruptionWatch
+from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.due import Triggers, working_copies
 from backstay.backups.agent.extra_backup import ExtraBackups, archiving_copies, unsaved_deletions
+from backstay.backups.agent.journal import CopyMemory
 from backstay.backups.agent.metrics import (
     AGENT,
     LAST_SUCCESS,
@@ -37,6 +40,7 @@ from backstay.backups.deletions.look import DeletionWatch
 from backstay.config.model import Configuration
 from backstay.daemon.alerts import Alerts, archive_alarm
 from backstay.daemon.archive_threads import Archives
+from backstay.daemon.auth_watch import AuthWatch
 from backstay.daemon.base_run import BaseRun
 from backstay.daemon.deletion_notices import name_last_states, send_notices
 from backstay.daemon.etcd_watch import EtcdWatch
@@ -83,6 +87,7 @@ class AgentRun(BaseRun):
         self._previous_backup: datetime | None = None
         self._lacked_manifest = False
         self._has_looked = False
+        self._has_unsaved_auth = False
         self._connect = functools.cache(self._reach)
         self._alerts_in_heartbeat: list[str] | None = None
 
@@ -143,9 +148,11 @@ class AgentRun(BaseRun):
 
     def back_up(self) -> AgentReport:
         """Make the backups that are due, unless it is another host's turn, and remember them."""
-        before = self._memory
-        self._previous_backup = before.newest_backup
+        self._previous_backup = self._memory.newest_backup
         at_once = self._options.is_manual or self._journal.is_requested
+        self._check_for_corruption(at_once=at_once)
+        self._has_unsaved_auth = self._check_auth(at_once=at_once)
+        before = self._memory
         drilled = expecting_drills(self._promise, self._cluster.places, before, self._clock.now(), at_once=at_once)
         report = self._agent(self._turns, drilled).run(before, at_once=at_once)
         if Why.ALERT in report.due.values():
@@ -201,8 +208,11 @@ class AgentRun(BaseRun):
         now = self._clock.now()
         renew = functools.partial(self._verdict.renew, report, self._etcd_answer, self._wiring, now, ask_other_hosts)
         with self._as_warning("the state of the backups could not be checked: "):
-            if problem := outcome(renew):
-                raise problem
+            status = outcome(renew)
+            if isinstance(status, errors.BackstayError):
+                raise status
+            if status is not None:
+                self._note_corruption({copy.name: copy.state for copy in status.copies if copy.state is not None})
 
     def keep_archives(self, archives: Archives | None) -> None:
         """Start the `archives` of a service, and tell if the archive has stopped, whichever process keeps it."""
@@ -277,6 +287,34 @@ class AgentRun(BaseRun):
             return False
         return self._ask_etcd().serves_here
 
+    def _working_repositories(self) -> list[RepositoryCopy]:
+        working = working_copies({name: self._memory.of(name) for name in self._cluster.places})
+        quiet = replace(self._wiring, reporter=SilentReporter(), reads_only_new=True)
+        return [copy for copy in _repositories(quiet.copies(self._cluster, self._promise)) if copy.name in working]
+
+    def _check_for_corruption(self, *, at_once: bool) -> None:
+        watch = CorruptionWatch(self._promise, self._state, self._cluster.places)
+        now = self._clock.now()
+        self._note_corruption(watch.changed_states(self._working_repositories(), self._memory, now, at_once=at_once))
+
+    def _note_corruption(self, states: Mapping[str, CopyState]) -> None:
+        """Treat the runs of corrupt backups as failed, so that the backups are replaced."""
+        memory = self._memory
+        for name, state in states.items():
+            memory = memory.with_copy(name, memory.of(name).without_corrupt(state.newest, state.corrupt_times))
+        if memory != self._memory:
+            self._save_memory(memory, before=self._memory)
+
+    def _check_auth(self, *, at_once: bool) -> bool:
+        watch = AuthWatch(
+            cluster=self._cluster.name,
+            state=self._state,
+            copies=self._working_repositories(),
+            connect=self._connect,
+            clock=self._clock,
+        )
+        return watch.is_backup_due(self._memory.newest_backup, is_requested=at_once)
+
     def _look(self) -> None:
         if self._cluster.notice_deletions:
             self._has_looked = not look_at_etcd(self._deletions, self._cluster, self._state, self._connect)
@@ -350,7 +388,7 @@ class AgentRun(BaseRun):
         """The maker of the backups. The copies in `drilled` leave the reading of their new backup to the drill."""
         return Agent(
             self._promise,
-            [_expecting_drill(copy) if copy.name in drilled else copy for copy in self._copies],
+            [_prepared(copy, self._memory.of(copy.name), is_drilled=copy.name in drilled) for copy in self._copies],
             lambda: self._read_cluster(self._connect()),
             clock=self._clock,
             workers=ThreadedWorkers(),
@@ -390,6 +428,7 @@ class AgentRun(BaseRun):
                 copy.name for copy in self._copies if copy.name in names and has_better_files(copy.settings)
             ],
             has_other_history=has_other_history(self._state, self._cluster.name, self._connect),
+            has_unsaved_auth=self._has_unsaved_auth,
             has_open_alert=self._needs_retest(),
         )
 
@@ -448,5 +487,8 @@ def _repositories(copies: Iterable[ConfiguredCopy]) -> list[RepositoryCopy]:
     return [copy for copy in copies if isinstance(copy, RepositoryCopy)]
 
 
-def _expecting_drill(copy: ConfiguredCopy) -> ConfiguredCopy:
-    return replace(copy, expects_drill=True) if isinstance(copy, RepositoryCopy) else copy
+def _prepared(copy: ConfiguredCopy, memory: CopyMemory, *, is_drilled: bool) -> ConfiguredCopy:
+    if not isinstance(copy, RepositoryCopy):
+        return copy
+    full_because = "the previous backup is corrupt" if memory.corrupt_runs else ""
+    return replace(copy, expects_drill=is_drilled, full_because=full_because)

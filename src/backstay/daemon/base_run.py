@@ -6,7 +6,7 @@ import functools
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar
@@ -16,11 +16,13 @@ from backstay.backups.agent.journal import RunJournal, RunMemory
 from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.metrics import (
     MAINTAINER,
+    REPORT_DEADLINE,
     Sample,
     exposition,
     samples,
+    with_sample,
 )
-from backstay.backups.agent.metrics_export import push, write_textfile
+from backstay.backups.agent.metrics_export import push, update_textfile, write_textfile
 from backstay.backups.agent.repository_destination import Tools
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.archive.status_files import ArchiveReport
@@ -33,6 +35,7 @@ from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of
 from backstay.daemon.alerts import Alerts
 from backstay.daemon.options import RunOptions
+from backstay.daemon.report_deadline import time_limit, time_to_next_run
 from backstay.daemon.signing_keys import signing_keys
 from backstay.durable import LocalDisk
 from backstay.durable.scratch import scratch_place, temporary_directory
@@ -89,6 +92,7 @@ class BaseRun(ABC):
         with self._lock(waits=self._options.is_test or self._options.is_backup):
             # Before any work, because this run may be killed at the same step.
             self._report_killed_run()
+            self._publish_start()
             is_terminated = False
             try:
                 self._remove_leftovers()
@@ -179,7 +183,35 @@ class BaseRun(ABC):
 
     def _samples(self, archives: Mapping[str, ArchiveReport]) -> list[Sample]:
         storages = {copy.name: copy.place for copy in promise_of(self._cluster).copies}
-        return list(samples(self._promise, storages, self._memory, self._clock.now(), self.role, archives))
+        measured = samples(self._promise, storages, self._memory, self._clock.now(), self.role, archives)
+        # The next run may already have started, and its deadline must not be shortened.
+        return [*measured, self._deadline(is_running=self._journal.is_locked(is_maintainer=self.role == MAINTAINER))]
+
+    def _deadline(self, *, is_running: bool) -> Sample:
+        is_maintainer = self.role == MAINTAINER
+        allowed = time_to_next_run(
+            self._cluster, self._promise, self._access, is_maintainer=is_maintainer, is_service=self._options.is_service
+        )
+        if is_running:
+            allowed += time_limit(self._promise, is_maintainer=is_maintainer)
+        return Sample(REPORT_DEADLINE, (self._cluster.name, self.role), (self._clock.now() + allowed).timestamp())
+
+    def _publish_start(self) -> None:
+        """Extend the deadline for this run, and keep all other metrics. A failure is reported when the run ends."""
+        if file := self._metrics_file():
+            with suppress(errors.BackstayError):
+                update_textfile(LocalDisk(), file, lambda text: with_sample(text, self._deadline(is_running=True)))
+        if gateway := self._gateway:
+            with suppress(errors.BackstayError):
+                push(gateway, self._group, exposition([self._deadline(is_running=True)]), replace=False)
+
+    @property
+    def _gateway(self) -> str:
+        return self._options.push_to or self._configuration.push_to
+
+    @property
+    def _group(self) -> Sequence[tuple[str, str]]:
+        return ("cluster", self._cluster.name), ("role", self.role)
 
     def _metrics_file(self) -> Path | None:
         directory = self._configuration.metrics_dir
@@ -192,10 +224,9 @@ class BaseRun(ABC):
             write_textfile(LocalDisk(), file, text)
 
     def _push_metrics(self, measured: Sequence[Sample], *, replaces_group: bool) -> None:
-        if gateway := self._options.push_to or self._configuration.push_to:
-            group = (("cluster", self._cluster.name), ("role", self.role))
+        if gateway := self._gateway:
             with self._as_warning():
-                push(gateway, group, exposition(measured), replace=replaces_group)
+                push(gateway, self._group, exposition(measured), replace=replaces_group)
 
     @contextmanager
     def _as_warning(self, introduction: str = "") -> Iterator[None]:

@@ -38,6 +38,8 @@ class RunOptions:
     """Begins a log file in the state directory, which is known only once backstay.toml has been read."""
     is_backup: bool = False
     """Whether the command is `backstay backup`. It waits for another run, and leaves the checks to the next one."""
+    is_service: bool = False
+    """Whether the command keeps running and starts the next run itself."""
 
     @property
     def is_manual(self) -> bool:

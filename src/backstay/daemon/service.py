@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 
 from backstay import errors
 from backstay.backups.agent.journal import RunJournal
@@ -11,6 +12,7 @@ from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.config.parser import load
 from backstay.daemon.archive_threads import Archives
 from backstay.daemon.options import RunOptions, RunResult
+from backstay.daemon.report_deadline import LONGEST_SERVICE_PAUSE, SERVICE_PAUSE
 from backstay.daemon.single_run import load_run, run_once
 from backstay.durable import LocalDisk
 from backstay.resolve.repositories import Access
@@ -20,14 +22,14 @@ from backstay.runtime.signals import Terminated
 from backstay.runtime.workers import unexpected
 from backstay.telemetry import Reporter
 
-_LOOK_SECONDS = 60.0
-_LONGEST_PAUSE_SECONDS = 3600.0
-"""As between two starts of a maintainer's timer."""
+_LOOK_SECONDS = SERVICE_PAUSE.total_seconds()
+_LONGEST_PAUSE_SECONDS = LONGEST_SERVICE_PAUSE.total_seconds()
 
 
 def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Reporter, clock: Clock) -> None:
     """Make a run every minute. Shows the first, and those with work. Raises `RUN_AT_WORK`, and the errors of the first run."""
 
+    options = replace(options, is_service=True)
     pause = _LOOK_SECONDS
 
     def show_work(result: RunResult) -> None:

@@ -14,6 +14,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent import troubles, unsaved_changes
 from backstay.backups.agent.alerts import BREAKS, STALLED_ARCHIVE, TOPICS, VERDICT, open_problems
+from backstay.backups.agent.auth_changes import read_auth_memory
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.last_verdict import (
     LastVerdict,
@@ -69,15 +70,17 @@ class RunVerdict:
 
     def renew(
         self, report: AgentReport, etcd: EtcdAnswer, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]
-    ) -> None:
-        """Reach a new verdict if one is due, send its alert, and add the run to the record. Call this with the lock."""
+    ) -> ClusterStatus | None:
+        """Reach and return a new verdict if one is due, send its alert, and add the run to the record. Call this with the lock."""
         has_news = bool(report.due) or any(outcome.findings for outcome in (*report.extra, *report.restarts))
-        if not has_news and (report.turn_of or not is_outdated(self._last, self._basis(etcd, now), self._promise, now)):
-            return
+        if not has_news and (
+            report.turn_of or not is_outdated(self._last, self._basis(etcd, report.memory, now), self._promise, now)
+        ):
+            return None
         spool = self._spool()
         spool.add(entries_of_run(report, self._cluster.plain_copies))
         if report.turn_of:  # until that host has made its backup, the shared repositories are behind the other copies
-            return
+            return None
         wiring = replace(wiring, reporter=SilentReporter(), reads_only_new=True)
         silent = {outcome.name: outcome.failure for outcome in report.outcomes if isinstance(outcome.failure, _SILENT)}
         status = cluster_status(self._cluster, self._promise, wiring, unreachable=silent, is_own_run=True)
@@ -91,12 +94,16 @@ class RunVerdict:
         else:
             entry = self._last.recorded
         self._last = LastVerdict(
-            time=now, basis=self._basis(etcd, now), troubles=tuple(trouble_labels(status)), recorded=entry
+            time=now,
+            basis=self._basis(etcd, report.memory, now),
+            troubles=tuple(trouble_labels(status)),
+            recorded=entry,
         )
         store_last_verdict(self._state, self._cluster.name, self._last, LocalDisk())
         copies = (copy for copy in wiring.copies(self._cluster, self._promise) if isinstance(copy, RepositoryCopy))
         answering = [copy for copy in copies if copy.name not in silent]
         spool.send(answering, ThreadedWorkers(), self._promise.reach.total_seconds())
+        return status
 
     def trouble_labels(self, memory: RunMemory) -> Sequence[tuple[str, str]]:
         """The troubles of the last verdict, and the problems of a run that has ended before it could reach a new one."""
@@ -125,7 +132,7 @@ class RunVerdict:
             trouble = None
         self._alerts.tell(STALLED_ARCHIVE, trouble)
 
-    def _basis(self, etcd: EtcdAnswer, now: datetime) -> str:
+    def _basis(self, etcd: EtcdAnswer, memory: RunMemory, now: datetime) -> str:
         """A digest of all that can change the verdict, and that this host sees without a request."""
         name = self._cluster.name
         problems = open_problems(self._state, name, (topic for topic in TOPICS if topic is not VERDICT))
@@ -133,7 +140,11 @@ class RunVerdict:
         fresh = [copy for copy, archive in archives if archive.until and now - archive.until <= ARCHIVE_PAUSE]
         reports = kept_changes(self._cluster, self._state)
         unsaved = (self._was_paused, etcd.serves_here) if unsaved_changes.is_behind(reports, now) else ()
-        seen = repr((sorted(problem.key for problem in problems), fresh, unsaved, etcd.is_lasting_outage))
+        auth = read_auth_memory(self._state, name)
+        auth = auth and auth.after_backup(memory.newest_backup)
+        corrupt = [copy for copy, own in memory.copies.items() if own.corrupt_runs]
+        keys = sorted(problem.key for problem in problems)
+        seen = repr((keys, fresh, unsaved, etcd.is_lasting_outage, auth and auth.noticed, corrupt))
         return hashlib.sha256(self._config.read_bytes() + seen.encode()).hexdigest()
 
     def _spool(self) -> RecordSpool:

@@ -115,10 +115,6 @@ def _absences(facts: Facts) -> Iterator[Finding]:
     yield from (finding for finding in quorum.members.examine(facts) if finding.code == wanted.code)
     readings = [member.reading for member in facts.vitals if member.reading is not None]
     present = answering.union(*(reading.connected for reading in readings))
-    silent = [
-        str(one.endpoint) for one in facts.live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)
-    ]
-    late = [str(one.endpoint) for one in facts.live.healths if is_timeout(one.problem)]
     for member in facts.live.members:
         if hex_id(member.member_id) in present or member.is_learner:
             continue
@@ -127,10 +123,17 @@ def _absences(facts: Facts) -> Iterator[Finding]:
             yield quorum.MEMBER_UNREACHABLE.at(subject, f"an etcd of another cluster answers there: cluster {stranger}")
         elif readings:
             yield quorum.MEMBER_UNREACHABLE.at(subject, "it answers neither this host nor the other members")
-        elif share_an_endpoint(late, member.client_urls):
-            yield quorum.MEMBER_UNREACHABLE.at(subject, f"{quorum.TIMEOUT} when this host asked for its status")
-        elif not member.client_urls or share_an_endpoint(silent, member.client_urls):
-            yield quorum.MEMBER_UNREACHABLE.at(subject, "it does not answer this host")
+        elif failure := _failure_of(member, facts.live):
+            yield quorum.MEMBER_UNREACHABLE.at(subject, failure)
+
+
+def _failure_of(member: Member, live: LiveFacts) -> str:
+    """Return how this host's request to `member` failed, or an empty string if it was not asked or only refused access."""
+    failed = [one for one in live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)]
+    own = [one.problem for one in failed if share_an_endpoint([str(one.endpoint)], member.client_urls)]
+    if own and all(map(is_timeout, own)):
+        return f"{quorum.TIMEOUT} when this host asked for its status"
+    return "it does not answer this host" if own or not member.client_urls else ""
 
 
 def _other_cluster_at(member: Member, live: LiveFacts) -> str:

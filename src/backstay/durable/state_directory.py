@@ -171,6 +171,16 @@ class ClusterDirectory:
         return self.path / "etcd-history"
 
     @property
+    def corruption_checks(self) -> Path:
+        """When each repository was last asked for new evidence of corruption, and a digest of that evidence."""
+        return self.path / "corruption-checks"
+
+    @property
+    def auth(self) -> Path:
+        """The last known revision of etcd's users and roles, and whether a backup contains it."""
+        return self.path / "auth"
+
+    @property
     def outage(self) -> Path:
         """How many runs in a row have found no member of etcd serving."""
         return self.path / "outage"

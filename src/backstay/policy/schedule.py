@@ -64,6 +64,7 @@ class Why(Enum):
     CLOCK = "all saved backups are from the future"
     HISTORY = "etcd does not continue the last backup"
     KEYS = "the keys of the cluster have changed"
+    AUTH = "etcd's users or roles have changed"
     REQUESTED = "it was requested"
     ALERT = "only a backup can end the open alert"
 

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import timedelta
 from functools import partial
 from pathlib import Path, PurePosixPath
 
 from backstay import errors
-from backstay.backups.deploy.deployment import Deployment, minutes_between_looks, service_namespace, timing_of
+from backstay.backups.deploy.deployment import (
+    Deployment,
+    longest_run,
+    minutes_between_looks,
+    service_namespace,
+    timing_of,
+)
 from backstay.blobs.location import parse_location
 from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of, unkept_changes
@@ -21,7 +26,6 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.text.encoding import decode_text
 
 _ANSWER_SECONDS = 20.0
-_LONGEST_RUN = timedelta(hours=4)
 
 
 def deployment_of(path: Path, cluster: str, *, state: str, metrics: str, default_state: Path) -> Deployment:
@@ -47,15 +51,12 @@ def deployment_from(
     state = state or str(configuration.state_dir or default_state or machine.system_state())
     configured_metrics = PurePosixPath(configuration.metrics_dir) if configuration.metrics_dir else None
     rpo, schedule = chosen.tier.rpo.length, chosen.tier.schedule
-    # A run that hangs must not delay the next run beyond the RPO.
-    minutes, longest = minutes_between_looks(promise.interval, rpo), min(rpo, _LONGEST_RUN)
-    if schedule is not None:
-        minutes, longest = timing_of(schedule.cron)
+    minutes = minutes_between_looks(promise.interval, rpo) if schedule is None else timing_of(schedule.cron)[0]
     return Deployment(
         cluster=chosen.name,
         configuration=text,
         minutes=minutes,
-        longest=longest,
+        longest=longest_run(rpo, None if schedule is None else schedule.cron),
         state=host_path(state, "--state-dir"),
         pki=tuple(PurePosixPath(file) for file in (chosen.cacert, chosen.cert, chosen.key) if file is not None),
         authorities=_authorities(chosen),

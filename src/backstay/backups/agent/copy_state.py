@@ -9,7 +9,7 @@ from typing import NamedTuple
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.errors.findings import Finding
 from backstay.formats.assessment import Assessment
-from backstay.repository.archive.timeline import Timeline
+from backstay.repository.archive.timeline import ArchiveEnd, Timeline
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import Fact, newest_by_point
 from backstay.repository.points.name_conflicts import conflicting_clusters
@@ -36,9 +36,14 @@ class Losses(NamedTuple):
     """The backups that are damaged, or that stay because etcd may have lost data."""
 
     damaged: tuple[str, ...]
+    corrupt: frozenset[str]
+    corrupt_times: tuple[datetime, ...]
     breaks: tuple[Finding, ...]
     gaps: tuple[Finding, ...]
     left_behind: tuple[tuple[str, str], ...]
+
+
+_NO_LOSSES = Losses(damaged=(), corrupt=frozenset(), corrupt_times=(), breaks=(), gaps=(), left_behind=())
 
 
 class Contents(NamedTuple):
@@ -64,7 +69,8 @@ def build_state(
     """A part is None if the copy has no such facts, or if they were not read. Raises the errors of the storage."""
     points = contents.points if contents else ()
     levels = {name: fact.level for name, (_, fact) in newest_by_point(contents.facts).items()} if contents else {}
-    archive_end = Timeline(contents.repository, points).archive_end() if contents else None
+    losses = losses or _NO_LOSSES
+    archive_end = _archive_end(contents, losses.corrupt) if contents else None
     return CopyState(
         point=latest.point,
         newest=latest.newest,
@@ -75,10 +81,12 @@ def build_state(
         rebuilt=latest.rebuilt,
         failed=latest.failed,
         failed_drill=latest.failed_drill,
-        damaged=losses.damaged if losses else (),
-        breaks=losses.breaks if losses else (),
-        gaps=losses.gaps if losses else (),
-        left_behind=losses.left_behind if losses else (),
+        damaged=losses.damaged,
+        corrupt=losses.corrupt,
+        corrupt_times=losses.corrupt_times,
+        breaks=losses.breaks,
+        gaps=losses.gaps,
+        left_behind=losses.left_behind,
         points=len(points) if contents else None,
         oldest=min((point.time for point in points), default=None),
         listed=tuple((point.id, point.time, levels.get(point.id, "")) for point in points),
@@ -92,3 +100,12 @@ def build_state(
         key_used=upkeep.key_used if upkeep else None,
         recent=tuple(recent),
     )
+
+
+def _archive_end(contents: Contents, corrupt: frozenset[str]) -> ArchiveEnd:
+    """Return how far the archive reaches, without the changes that can only be applied to a corrupt backup."""
+    usable = list(contents.points)
+    while usable and usable[-1].id in corrupt:
+        usable.pop()
+    end = Timeline(contents.repository, usable).archive_end()
+    return end if len(usable) == len(contents.points) else ArchiveEnd(end.time)

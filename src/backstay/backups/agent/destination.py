@@ -200,6 +200,10 @@ class CopyState:
     """The last drill, if it has failed."""
     damaged: tuple[str, ...]
     """The ids of the points in which a reader has met damage."""
+    corrupt: frozenset[str]
+    """The IDs of all backups that are known to be corrupt. `point`, `newest` and `archived` ignore them."""
+    corrupt_times: tuple[datetime, ...]
+    """The times of the corrupt backups that no good backup has followed, oldest first."""
     overdue: int
     """How many points expired days ago, if nobody has deleted any since."""
     is_encrypted: bool

@@ -12,7 +12,7 @@ from backstay.backups.agent.objectives import Promised
 from backstay.policy.schedule import NextRun, Why, exposure, next_run
 from backstay.runtime.quick_dataclass import dataclass
 
-OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS, Why.ALERT))
+OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS, Why.AUTH, Why.ALERT))
 """For these reasons, a host makes the backup itself. Another host's backup has neither its files nor its comparison."""
 
 _JOINS_EARLY = 10
@@ -30,6 +30,8 @@ class Triggers:
     """Whether the running etcd has left the history of the last backups, which then do not count."""
     changed_files: Collection[str] = ()
     """The copies whose last backup lacks a key or a manifest that the host has now."""
+    has_unsaved_auth: bool = False
+    """Whether this host has to save a change to etcd's users or roles, which the change archive does not contain."""
     has_open_alert: bool = False
     """Whether people were told that the runs fail, and etcd serves. Only a backup proves the opposite."""
 
@@ -46,6 +48,8 @@ def due_backups(
             due[name] = Why.HISTORY
         elif name in triggers.changed_files:
             due[name] = Why.KEYS
+        elif triggers.has_unsaved_auth and promised.every_of(name) == min(map(promised.every_of, copies)):
+            due[name] = Why.AUTH
         elif triggers.has_open_alert:
             due.setdefault(name, Why.ALERT)
     return due

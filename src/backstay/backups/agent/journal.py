@@ -13,13 +13,14 @@ import hashlib
 import itertools
 import json
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, fields, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 from backstay import errors
+from backstay.backups.agent.status_findings import VERIFICATION_FAILED
 from backstay.backups.create.host_state import lock_file
 from backstay.durable import Disk, rewrite, translated, write_durable
 from backstay.durable.state_directory import StateDirectory
@@ -32,6 +33,10 @@ _FORMAT = 1
 _PREFIX = "runs-"
 _LARGEST = 1 << 20
 _FAILURES = 12
+CORRUPT = VERIFICATION_FAILED.code
+"""The problem of a run whose backup has later turned out to be corrupt."""
+_ROUNDING = timedelta(seconds=1)
+"""The stored time of a backup may be earlier than the start of its run by less than this."""
 _UNREADABLE = (OSError, ValueError, TypeError, KeyError, AttributeError, RecursionError)
 
 
@@ -76,6 +81,42 @@ class CopyMemory:
         """How many runs have failed since the last success."""
         last = self.last_good
         return sum(not run.good and (last is None or run.started > last.started) for run in self.runs)
+
+    @property
+    def corrupt_runs(self) -> list[Run]:
+        """The runs since the last success whose backups are corrupt, oldest first."""
+        last = self.last_good
+        corrupt = (run for run in self.runs if run.problem == CORRUPT)
+        return sorted(
+            (run for run in corrupt if last is None or run.started > last.started), key=lambda run: run.started
+        )
+
+    def without_corrupt(self, last_good: datetime | None, corrupt: Sequence[datetime]) -> CopyMemory:
+        """Replace the runs of the `corrupt` backups after `last_good` by one failed run, so that a retry is due.
+
+        One corrupt file can affect many incremental backups, so the backoff grows only if the replacement is corrupt too.
+        """
+        if not corrupt:
+            return self
+        started = corrupt[-1] if last_good is None else max(corrupt[-1], last_good + timedelta.resolution)
+        dropped = [run for run in self.runs if run.good and corrupt[0] <= run.started < corrupt[-1] + _ROUNDING]
+        if not dropped and any(not run.good and run.started >= started for run in self.corrupt_runs):
+            return self
+        runs = self._runs_without(dropped, last_good)
+        ended = max([started, *(run.ended for run in dropped)])
+        memory = replace(self, runs=(*runs, Run(started, ended, good=False, problem=CORRUPT)))
+        if not memory.corrupt_runs:  # a good backup has followed meanwhile
+            return self
+        _, *replacements = memory.corrupt_runs
+        wasted_since = self.wasted_since or (replacements[0].started if replacements else None)
+        return replace(memory, problem=self.problem or CORRUPT, wasted_since=wasted_since)
+
+    def _runs_without(self, dropped: Sequence[Run], last_good: datetime | None) -> list[Run]:
+        """Return the other runs, with one for `last_good`. Earlier corruption is forgotten if several backups have followed it."""
+        runs = [run for run in self.runs if run not in dropped and (len(dropped) <= 1 or run.problem != CORRUPT)]
+        if last_good is not None and not any(run.good and run.started >= last_good for run in runs):
+            runs.append(Run(last_good, last_good, good=True))
+        return runs
 
     def with_point_of_other_host(self, newest: datetime) -> CopyMemory:
         """Add a point that another host has made."""
@@ -212,9 +253,13 @@ class RunJournal:
 
     @property
     def is_running(self) -> bool:
-        """Whether a run is making backups now. The answer comes from Linux's list of locks: a test lock could turn a run away."""
+        """Whether a run is making backups now."""
+        return self.is_locked(is_maintainer=False)
+
+    def is_locked(self, *, is_maintainer: bool) -> bool:
+        """Check whether a run holds its lock. This reads Linux's list of locks, because a test lock could turn a run away."""
         try:
-            file = self._paths.lock().stat()
+            file = self._paths.lock(is_maintainer=is_maintainer).stat()
             locks = Path("/proc/locks").read_text()
         except OSError:
             return False

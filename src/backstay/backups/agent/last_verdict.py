@@ -53,6 +53,8 @@ def entry_of(status: ClusterStatus, promise: Promise, *, is_outage: bool = False
         promise=promise,
         troubles=tuple(dict.fromkeys(troubles)),
         outage=is_outage,
+        auth_changed=None if status.auth_change is None else status.auth_change.noticed,
+        auth_saved=None if status.auth_change is None else status.auth_change.saved_until,
     )
 
 
@@ -64,6 +66,8 @@ def is_news(entry: Entry, recorded: Entry) -> bool:
         set(recorded.troubles),
         recorded.outage,
     ):
+        return True
+    if entry.auth_changed not in (None, recorded.auth_changed):
         return True
     lifetime = report_lifetime(entry.promise.rpo)
     if entry.outage or any(trouble.cause for trouble in entry.troubles):

@@ -68,6 +68,11 @@ INTERVAL = Metric(
 LAST_RUN = Metric(
     "backstay_last_run_timestamp_seconds", "When `run` last started, whether it succeeded or not.", ("cluster", "role")
 )
+REPORT_DEADLINE = Metric(
+    "backstay_report_deadline_timestamp_seconds",
+    "The time by which `run` must publish its metrics again. Each run sets it when it starts and when it ends.",
+    ("cluster", "role"),
+)
 NEXT_RUN = Metric("backstay_next_run_timestamp_seconds", "When the next backup is due.", _CLUSTER)
 SOURCE_UP = Metric("backstay_source_up", "1 if the last attempt to read the cluster succeeded, else 0.", _CLUSTER)
 LAST_SUCCESS = Metric(
@@ -139,6 +144,7 @@ METRICS = (
     RTO_PROMISED,
     INTERVAL,
     LAST_RUN,
+    REPORT_DEADLINE,
     NEXT_RUN,
     SOURCE_UP,
     LAST_SUCCESS,
@@ -275,6 +281,13 @@ def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> s
         lines += [f"# HELP {metric.name} {metric.help}", f"# TYPE {metric.name} gauge"]
         lines += [f"{series} {value!r}" for series, value in own.items()]
     return "\n".join(lines) + "\n" if lines else ""
+
+
+def with_sample(text: str, sample: Sample) -> str:
+    """Return the exposition `text` with `sample` in place of all series of its metric."""
+    prefixes = tuple(form.format(sample.metric.name) for form in ("{}{{", "# HELP {} ", "# TYPE {} "))
+    others = (line for line in text.splitlines() if not line.startswith(prefixes))
+    return "".join(f"{line}\n" for line in others) + exposition([sample])
 
 
 def _escaped(value: str) -> str:

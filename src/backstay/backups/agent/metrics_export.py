@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from base64 import b64encode
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from urllib.parse import quote, unquote, urlsplit
 
@@ -56,6 +56,15 @@ def write_textfile(disk: Disk, path: Path, text: str) -> None:
         raise errors.METRICS_UNSENT.error(
             "the file with the metrics could not be written", where=str(path), why=problem.strerror or str(problem)
         ) from problem
+
+
+def update_textfile(disk: Disk, path: Path, change: Callable[[str], str]) -> None:
+    """Replace the file with the result of `change` for its text, which is empty if it cannot be read. Raises `METRICS_UNSENT`."""
+    try:
+        text = path.read_text(encoding="utf-8")
+    except OSError, ValueError:
+        text = ""
+    write_textfile(disk, path, change(text))
 
 
 def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace: bool = True) -> None:

@@ -55,8 +55,11 @@ def plain_state(
         assessment=dated[0].assessment if dated else NOT_ASSESSED,
         future=tuple((file.name, file.saved) for file in own if file.name in waiting and is_in_future(file.saved, now)),
     )
+    damaged = [file for file in own if not file.good and (newest is None or file.saved > newest.saved)]
     losses = Losses(
-        damaged=tuple(file.name for file in own if not file.good and (newest is None or file.saved > newest.saved)),
+        damaged=tuple(file.name for file in damaged),
+        corrupt=frozenset(file.name for file in damaged),
+        corrupt_times=tuple(sorted(file.saved for file in damaged if not is_in_future(file.saved, now))),
         breaks=tuple(breaks),
         gaps=gap_findings(holdings, name, cluster, remembered, max_key_loss),
         left_behind=(),

@@ -14,7 +14,7 @@ from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.report import Event, EventKind, Report
 from backstay.backups.agent.scheduled_retention import RETENTION_WAITS
 from backstay.backups.agent.status_findings import DELETION_OVERDUE, DRILL_OVERDUE, RTO_UNMEASURED
-from backstay.backups.agent.status_summary import headline, retirement_text, summary, trouble_phrase
+from backstay.backups.agent.status_summary import headline_of, retirement_text, summary, trouble_phrase
 from backstay.backups.agent.troubles import INTERRUPTED
 from backstay.backups.plain.vanished_backups import POINTS_VANISHED
 from backstay.backups.retention.sweep import DELETION_REFUSED
@@ -92,7 +92,7 @@ def present_text(report: Report) -> str:
 
 def overall_text(reports: Sequence[Report]) -> str:
     """The first sentence about several clusters, without a full stop."""
-    now = headline(sum(bool(report.status.troubles) for report in reports), len(reports))
+    now = headline_of([report.status for report in reports])
     troubled = sum(bool(report.incidents) for report in reports)
     return f"{now} now; {troubled or 'none'} had a recorded incident {period_text(reports[0])}"
 

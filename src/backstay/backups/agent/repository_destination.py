@@ -135,6 +135,8 @@ class RepositoryCopy:
     """The policy of this host's last check; None if it has made none."""
     opened_for_changes: Callable[[], AbstractContextManager[Repository]] | None = None
     """Opens the repository with fewer requests than `opened`, to add a batch."""
+    full_because: str = ""
+    """Why the next backup must not use any file of an earlier one."""
 
     @property
     def cluster(self) -> str:
@@ -223,7 +225,10 @@ class OpenRepositoryCopy:
             )
         target = BackupTarget(self._repository, self._state, self._copy.settings, tools.clock, tools.entropy)
         report = create_backup(
-            target, source, BackupOptions(taken=taken, is_extra=is_extra, differs=differs), SilentProgress()
+            target,
+            source,
+            BackupOptions(taken=taken, is_extra=is_extra, differs=differs, full_because=self._copy.full_because),
+            SilentProgress(),
         )
         self._new_point = report.point.manifest.id
         breaks = with_evidence(self.breaks(), report.broken)

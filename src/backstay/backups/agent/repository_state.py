@@ -6,9 +6,11 @@ import heapq
 from collections.abc import Callable, Collection, Iterator, Sequence
 from datetime import datetime, timedelta
 from functools import cache, partial
+from itertools import takewhile
 
 from backstay import errors
 from backstay.backups.agent.copy_state import Contents, Latest, Losses, Upkeep, build_state
+from backstay.backups.agent.corrupt_backups import corrupt_points
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.objectives import report_lifetime
 from backstay.errors.findings import Finding
@@ -56,18 +58,32 @@ def repository_state(
     """The state of one cluster's backups. Raises the errors of the storage."""
     points = [point for point in catalogue.points if point.cluster == host.cluster]
     own = [point for point in points if point.lineage not in host.spare_lineages]
-    latest = latest_of(own, facts, now, extra_backups(repository, own))
+    corrupt = corrupt_points(repository, points, facts)
+    latest = latest_of(own, facts, now, extra_backups(repository, own), corrupt)
+    since_good = takewhile(
+        lambda point: point.id != latest.point, sorted(own[::-1], key=lambda point: point.time, reverse=True)
+    )
+    corrupt_times = sorted(
+        point.time for point in since_good if point.id in corrupt and not is_in_future(point.time, now)
+    )
     waiting = uncompared_points(repository, catalogue) if latest.future else ()
     return build_state(
         latest._replace(future=tuple((point, time) for point, time in latest.future if point in waiting)),
-        losses=_losses(repository, catalogue, points, host),
+        losses=_losses(repository, catalogue, points, host, corrupt, corrupt_times),
         contents=Contents(repository, points, facts),
         upkeep=host.upkeep,
         recent=host.recent,
     )
 
 
-def _losses(repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], host: HostView) -> Losses:
+def _losses(
+    repository: Repository,
+    catalogue: Catalogue,
+    points: Sequence[Manifest],
+    host: HostView,
+    corrupt: frozenset[str],
+    corrupt_times: Sequence[datetime],
+) -> Losses:
     gaps = gap_findings(repository, catalogue, host.name, host.cluster, host.remembered, host.max_key_loss)
     staying = left_behind(repository, catalogue)
     if gaps:
@@ -75,16 +91,25 @@ def _losses(repository: Repository, catalogue: Catalogue, points: Sequence[Manif
             staying.pop(reported.id, None)
     return Losses(
         damaged=tuple(point.id for point in damaged_points(repository, points)),
+        corrupt=corrupt,
+        corrupt_times=tuple(corrupt_times),
         breaks=tuple(host.breaks),
         gaps=gaps,
         left_behind=tuple((point.id, staying[point.id]) for point in points if point.id in staying),
     )
 
 
-def latest_of(points: Sequence[Manifest], facts: Sequence[Fact], now: datetime, extra: Collection[str] = ()) -> Latest:
+def latest_of(
+    points: Sequence[Manifest],
+    facts: Sequence[Fact],
+    now: datetime,
+    extra: Collection[str] = (),
+    corrupt: Collection[str] = (),
+) -> Latest:
     """The newest of `points` (oldest first), and the last results among the recorded verifications.
 
-    The `extra` backups must not hide that the scheduled ones have stopped, nor make the other copies look late.
+    The `extra` backups must not hide that the scheduled ones have stopped, nor make the other copies look late. A `corrupt` backup
+    is neither the newest nor a verified one.
     """
     heads = Heads.of(points)
     own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]
@@ -102,13 +127,14 @@ def latest_of(points: Sequence[Manifest], facts: Sequence[Fact], now: datetime, 
         return _verified(*max(about, key=lambda both: (rank(both[1].level), both[0].time)))
 
     good = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.INTACT))]
+    good = [both for both in good if both[1].point not in corrupt]
     restored = [both for both in own if rank(both[1].level) >= max(rank(str(Level.REBUILT)), rank(both[1].wanted))]
     failures = unresolved_failures(facts)
     bad = [failures[point.id] for point in points if point.id in failures]
     drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
     past = [point for point in points if not is_in_future(point.time, now) and point.id not in extra]
-    dated = Heads.of([point for point in past if not point.assessment.is_stale]).newest
+    dated = Heads.of([point for point in past if not point.assessment.is_stale and point.id not in corrupt]).newest
     # A backup that nobody has checked, such as that of a file, ends no warning.
     checked = [point for point in past if point.assessment.readable is not Answer.UNKNOWN]
     shown = checked if checked and Answer.NO in checked[-1].assessment else past

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent import unsaved_changes
+from backstay.backups.agent.auth_changes import AuthChange, auth_findings, unsaved_change
 from backstay.backups.agent.destination import NO_DRILL_CODES, POINTS_DISPUTED, CopyState, Verified
 from backstay.backups.agent.etcd_health import EtcdHealth, recorded_outage
 from backstay.backups.agent.gaps import deadline_after_change
@@ -118,6 +119,7 @@ class HostState:
     """When backstay.toml last changed."""
     is_observer: bool = False
     """Whether this machine has backstay.toml, but has never made a backup of the cluster, and has no timer for it."""
+    auth_change: AuthChange | None = None
 
 
 class Cause(NamedTuple):
@@ -181,6 +183,8 @@ class ClusterStatus:
     deletions: DeletionSummary | None = None
     kept_changes: Mapping[str, ArchiveReport] = field(default_factory=dict)
     """What the runs of this host know about the changes in each repository, with `keep_changes`."""
+    auth_change: AuthChange | None = None
+    """The change to etcd's users or roles that no backup contains."""
 
     @property
     def label(self) -> str:
@@ -226,32 +230,51 @@ class ClusterStatus:
 
     @property
     def archived(self) -> datetime | None:
-        """The archive of some copy restores every change up to this time; None without an archive.
+        """The time up to which a recovery restores everything, including users and roles; None without an archive."""
+        keys = self._keys_archived
+        if keys is None or self.auth_change is None:
+            return keys
+        return min(keys, max(filter(None, (self.auth_change.saved_until, self.newest)), default=keys))
+
+    @property
+    def _keys_archived(self) -> datetime | None:
+        """The archive of some copy restores every change to a key up to this time; None without an archive.
 
         A run without changes stores no batch, so only its host knows that nothing was missing then.
         """
         states = {copy.name: copy.state for copy in self.copies if copy.state is not None}
         times = [state.archived for state in states.values()]
         for name, report in self.kept_changes.items():
-            if name in states and report.is_confirmed_by(states[name].archived) and not states[name].archive_gap:
+            state = states.get(name)
+            if state and report.is_confirmed_by(state.archived) and not (state.archive_gap or state.corrupt_times):
                 times.append(report.until)
         return max(filter(None, times), default=None)
 
     @property
     def lost_now(self) -> timedelta | None:
         """The time since the newest backup or archived change, whose writes a lost cluster would cost; None without a backup."""
+        saved = self._saved_until(self.archived)
+        return None if saved is None else self.now - saved
+
+    def _saved_until(self, archived: datetime | None) -> datetime | None:
         if self.newest is None:
             return None
-        if self.archived is None or self.archived - self.now > ARCHIVE_PAUSE:
-            return self.now - min(self.newest, self.now)
-        return self.now - min(max(self.newest, self.archived), self.now)
+        if archived is None or archived - self.now > ARCHIVE_PAUSE:
+            return min(self.newest, self.now)
+        return min(max(self.newest, archived), self.now)
+
+    @property
+    def has_corrupt_newest(self) -> bool:
+        """Whether a corrupt backup is newer than every good one."""
+        times = (time for state in _states_of(self.copies) for time in state.corrupt_times)
+        return any(self.newest is None or time >= self.newest for time in times)
 
     @property
     def changes_saved_until(self) -> datetime | None:
         """The last time that is known to be saved, also in a repository that does not answer now. None without `keep_changes`."""
         if self.promised is None or self.promised.changes_kept is None:
             return None
-        in_copies = None if self.lost_now is None else self.now - self.lost_now
+        in_copies = self._saved_until(self._keys_archived)  # users and roles may wait an hour for their backup
         unread = [copy.name for copy in self.copies if copy.state is None]
         return unsaved_changes.saved_until(in_copies, self.kept_changes, unread)
 
@@ -334,6 +357,7 @@ def judge(
         rpo=rpo,
         retired=retired,
         kept_changes=host.kept_changes,
+        auth_change=None if retired else unsaved_change(host.auth_change, valid, _newest(copies)),
     )
     valid = _without_overtaken(valid, status)
     first = next((copy.name for copy in copies if copy.form == _REPOSITORY), "")
@@ -348,6 +372,7 @@ def judge(
             *of_storages,
             *attempts,
             *of_hosts,
+            *auth_findings(cluster, status.auth_change, now),
         )
     etcd = None if retired else host.etcd or recorded_outage(valid, now)
     return replace(status, findings=findings, causes={**attempts, **of_hosts}, etcd=etcd)
@@ -423,6 +448,8 @@ def _without_backup(cluster: str, copies: Sequence[CopyStatus]) -> list[Finding]
     read = {copy.name: copy.state for copy in copies if copy.state is not None}
     if not read or any(state.future for state in read.values()):
         return []
+    if any(state.corrupt for state in read.values()):
+        return [NOTHING_SAVED.at(cluster, f"there is no intact backup in {' or '.join(read)}")]
     where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
     backup = "current backup" if any(state.last_written for state in read.values()) else "backup"
     return [NOTHING_SAVED.at(cluster, f"there is no {backup} {where}")]

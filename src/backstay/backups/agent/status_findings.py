@@ -193,6 +193,13 @@ CHANGES_UNSAVED = declare(
     "run `sudo backstay deploy systemd --start`",
     Route(Alert.ARCHIVE),
 )
+AUTH_UNSAVED = declare(
+    "auth-unsaved",
+    Severity.NOTE,
+    "etcd's users, roles or passwords have changed since the last backup. The change archive does not contain them, so a "
+    "recovery would restore the previous ones. backstay takes a backup for such changes at most once an hour.",
+    "wait for that backup, or take it now with `backstay run --now --cluster NAME`",
+)
 ARCHIVE_FAILING = declare(
     "archive-failing",
     Severity.WARNING,

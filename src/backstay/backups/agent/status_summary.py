@@ -51,6 +51,17 @@ def needs_attention(status: ClusterStatus) -> bool:
     return bool(status.troubles or beside_backups(status))
 
 
+def is_unconfirmed(status: ClusterStatus) -> bool:
+    """Check whether the saved changes are old, and this machine cannot tell an idle etcd from a timer that has stopped."""
+    is_reported = any(finding.code == verdict.CHANGES_UNSAVED.code for finding in status.findings)
+    return status.has_old_changes and not (is_reported or status.troubles or status.retired)
+
+
+def is_ok(status: ClusterStatus) -> bool:
+    """Check whether `status` reports OK for this cluster."""
+    return not needs_attention(status) and not is_unconfirmed(status)
+
+
 def has_outage(status: ClusterStatus) -> bool:
     """Whether a member of etcd did not answer at the last look, or accepted no writes."""
     return status.etcd is not None and status.etcd.has_outage
@@ -75,7 +86,9 @@ def beside_backups(status: ClusterStatus) -> str:
 
 
 def summary(status: ClusterStatus) -> str:
-    """The most urgent trouble of the backups; empty if there is none."""
+    """The most urgent trouble of the backups, or the reason why they cannot be confirmed; empty if they are OK."""
+    if is_unconfirmed(status) and status.changes_saved_until is not None:
+        return f"no changes are known to be saved since {moment_text(status.changes_saved_until, status.now)} UTC"
     if not status.troubles:
         return ""
     worst = status.troubles[0]
@@ -104,8 +117,18 @@ def retirement_text(retired: Entry, now: datetime) -> str:
     return f"{f'renamed to {retired.subject}' if retired.subject else 'retired'} on {day_text(retired.time, now)}"
 
 
-def headline(troubled: int, clusters: int) -> str:
+def headline_of(statuses: Sequence[ClusterStatus]) -> str:
+    """Return the first sentence about these clusters, without a full stop."""
+    unconfirmed = sum(is_unconfirmed(status) and not needs_attention(status) for status in statuses)
+    return headline(sum(map(needs_attention, statuses)), len(statuses), unconfirmed)
+
+
+def headline(troubled: int, clusters: int, unconfirmed: int = 0) -> str:
     """The first sentence about several clusters, without a full stop."""
+    if unconfirmed and troubled:
+        return f"{headline(troubled, clusters)}, and {unconfirmed} more may have unsaved changes"
+    if unconfirmed:
+        return f"{unconfirmed} of {clusters} clusters may have unsaved changes"
     if not troubled:
         return f"All {clusters} clusters are OK"
     return f"{troubled} of {clusters} clusters {plural(troubled, 'needs', 'need')} you"
@@ -118,4 +141,4 @@ def worst_first(clusters: Sequence[ClusterStatus]) -> list[ClusterStatus]:
 
 def urgency(status: ClusterStatus) -> tuple[object, ...]:
     """The key that sorts an outage first, and then the worst backups."""
-    return not has_outage(status), not needs_attention(status), status.sort_key
+    return not has_outage(status), not needs_attention(status), is_ok(status), status.sort_key

@@ -17,6 +17,8 @@ _SERVICE = re.compile(r"\.([a-z0-9-]+)\.svc(\.[a-z0-9.-]*local\.?)?(:|/|$)")
 _NOT_IN_A_NAME = re.compile(r"[^a-z0-9]+")
 LONGEST_MAINTENANCE = timedelta(hours=12)
 """May be long, because maintenance never delays a backup."""
+SCHEDULE_VARIABLE = "BACKSTAY_RUN_SCHEDULE"
+"""The environment variable with the cron schedule that starts `run --once`, from which a run knows when the next one is due."""
 _LONGEST_NAME = 30
 """With this limit, `Deployment.name` has at most 46 characters. Kubernetes allows 52 for the name of a CronJob."""
 
@@ -152,6 +154,11 @@ def timing_of(cron: Cron) -> tuple[int, timedelta]:
     """
     is_round = len(cron.minutes) == 1 and min(cron.minutes) % 5 == 0
     return 5 if is_round else 1, timedelta(hours=4 if len(cron.hours) == len(cron.minutes) == 1 else 1)
+
+
+def longest_run(rpo: timedelta, cron: Cron | None) -> timedelta:
+    """Return the time after which a run is stopped, so that a run that hangs does not delay the next one beyond the RPO."""
+    return min(rpo, timedelta(hours=4)) if cron is None else timing_of(cron)[1]
 
 
 def cron_text(minutes: int) -> str:

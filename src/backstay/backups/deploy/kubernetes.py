@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 import backstay
-from backstay.backups.deploy.deployment import LONGEST_MAINTENANCE, Deployment, cron_text
+from backstay.backups.deploy.deployment import LONGEST_MAINTENANCE, SCHEDULE_VARIABLE, Deployment, cron_text
 from backstay.backups.deploy.pod import (
     CONFIGURATION,
     IDENTITY,
@@ -103,6 +103,7 @@ def _cronjob(
     longest: timedelta,
 ) -> KubernetesObject:
     labels = _labels(deployment.name, component)
+    pod["containers"][0]["env"].append({"name": SCHEDULE_VARIABLE, "value": schedule})
     spec = {
         "schedule": schedule,
         "concurrencyPolicy": "Forbid",

@@ -9,11 +9,12 @@ from backstay import errors
 from backstay.backups.agent.alert_receivers import NO_ALERT
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.status import ClusterStatus, CopyStatus
-from backstay.backups.agent.status_findings import ATTEMPT_FAILED, CHANGES_UNSAVED
+from backstay.backups.agent.status_findings import ATTEMPT_FAILED, AUTH_UNSAVED
 from backstay.backups.agent.status_summary import (
-    beside_backups,
     has_outage,
-    headline,
+    headline_of,
+    is_ok,
+    is_unconfirmed,
     needs_attention,
     overall_summary,
     retirement_text,
@@ -67,8 +68,8 @@ def _label(problem: Finding) -> str:
 
 def _overview(clusters: Sequence[ClusterStatus]) -> str:
     """A terminal gets the clusters with a trouble, and a pipe gets all."""
-    troubled = [cluster for cluster in clusters if needs_attention(cluster)]
-    verdict = f"{headline(len(troubled), len(clusters))}."
+    troubled = [cluster for cluster in clusters if not is_ok(cluster)]
+    verdict = f"{headline_of(clusters)}."
     if not is_screen():
         return f"{verdict}\n\n{_whole_table(clusters)}\n\n{details_hint(clusters)}"
     if not troubled:
@@ -91,7 +92,7 @@ def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
             "-" if cluster.newest is None else time_cell(cluster.newest),
             next(
                 map(str, joined(cluster.troubles, cluster.now)),
-                retirement_text(cluster.retired, cluster.now) if cluster.retired else beside_backups(cluster) or "OK",
+                retirement_text(cluster.retired, cluster.now) if cluster.retired else overall_summary(cluster) or "OK",
             ),
         )
         for cluster in clusters
@@ -158,8 +159,7 @@ def _verdict(cluster: ClusterStatus) -> Iterator[str]:
         return
     age = age_text(max(cluster.now - cluster.newest, timedelta()))
     unchecked = " Without backstay.toml, any age counts as OK." if cluster.rpo is None else ""
-    is_accepted = any(finding.code == CHANGES_UNSAVED.code for finding in cluster.findings)
-    if cluster.has_old_changes and cluster.changes_saved_until is not None and not is_accepted:
+    if is_unconfirmed(cluster) and cluster.changes_saved_until is not None:
         until = moment(cluster.changes_saved_until)
         yield f"The last backup is {age} old. Only a host with the timer knows whether etcd has changed since {until}."
         return
@@ -201,6 +201,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
         yield from _kept_changes(cluster, cluster.promised.changes_kept)
     elif cluster.archived is not None:
         yield "Archive", f"every change up to {moment(cluster.archived, seconds=True)}"
+    for note in (finding for finding in cluster.findings if finding.code == AUTH_UNSAVED.code):
+        yield "Unsaved", f"{note.evidence}; a backup follows within an hour"
     if encrypted := [copy for copy in cluster.copies if copy.state and copy.state.is_encrypted]:
         yield "Secret key", _key_use(encrypted)
     for note in (finding for finding in cluster.findings if finding.code == KEYS_ON_HOST.code):
@@ -241,6 +243,10 @@ def _loss(cluster: ClusterStatus) -> Event | None:
 def _at_risk(cluster: ClusterStatus) -> str:
     if (loss := _loss(cluster)) is not None:
         return f"the changes between {moment(loss.last_saved)} and the loss"
+    if cluster.has_corrupt_newest:
+        if cluster.lost_now is None:
+            return "everything, because no intact backup was found"
+        return f"the changes of the last {span_text(cluster.lost_now)}, because the newest backup is corrupt"
     if cluster.lost_now is None:
         is_undated = any(copy.state is not None and copy.state.future for copy in cluster.copies)
         return f"unknown, because no backup {'has a known age' if is_undated else 'was found'}"
@@ -248,6 +254,8 @@ def _at_risk(cluster: ClusterStatus) -> str:
     if cluster.promised is not None and cluster.promised.changes_kept is not None:
         is_paused = bool(cluster.kept_changes) and all(report.paused for report in cluster.kept_changes.values())
         limit = f"; {'the archive pauses' if is_paused else 'each run saves them'} (limit: {span_text(LONGEST_PAUSE)})"
+    if cluster.auth_change is not None:
+        limit = ", including a change to users or roles"
     return f"the changes of the last {span_text(cluster.lost_now)}{limit}"
 
 

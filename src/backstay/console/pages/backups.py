@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from backstay import errors
 from backstay.backups.agent.gaps import Span
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.agent.status_summary import headline, needs_attention, overall_summary, worst_first
+from backstay.backups.agent.status_summary import headline_of, is_ok, overall_summary, worst_first
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Drop, failed_ids, is_only_newest_readable, largest_drop, proof, verdict
 from backstay.console.charts import Label, Timeline, marks, percent, timeline
@@ -98,10 +98,10 @@ def status_page(site: Site, statuses: Sequence[ClusterStatus], words: Words) -> 
     """The backups of all clusters as one page without links, to be kept as a file. Of several, those that are OK are folded."""
     ordered = worst_first(statuses)
     names = [status.cluster for status in ordered]
-    troubled = [status.cluster for status in ordered if needs_attention(status)]
+    troubled = [status.cluster for status in ordered if not is_ok(status)]
     datasets = sorted(site.datasets.values(), key=lambda own: names.index(own.cluster) if own.cluster in names else 0)
     values = {
-        "title": headline(len(troubled), len(names)) if len(names) > 1 else " · ".join(site.datasets),
+        "title": headline_of(ordered) if len(names) > 1 else " · ".join(site.datasets),
         "lines": [(status, overall_summary(status)) for status in ordered],
         "clusters": [
             (own.name, contents(site, own, ""), len(names) < 2 or own.cluster in troubled) for own in datasets

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.agent.status_summary import beside_backups, headline, urgency
+from backstay.backups.agent.status_summary import beside_backups, headline, is_unconfirmed, urgency
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Headline, verdict
 from backstay.console.responses import Page
@@ -41,8 +41,10 @@ def page(site: Site) -> Page:
 
 
 def _title(lines: Sequence[Line]) -> str:
-    if troubled := sum(bool(line.tasks) for line in lines):
-        return headline(troubled, len(lines))
+    troubled = sum(bool(line.tasks) for line in lines)
+    unconfirmed = sum(is_unconfirmed(line.status) for line in lines if line.status is not None and not line.tasks)
+    if troubled or unconfirmed:
+        return headline(troubled, len(lines), unconfirmed)
     unproven = sum(not line.verdict.is_verified for line in lines)
     if unproven:
         proof = counted(unproven, "newest backup is", "newest backups are")

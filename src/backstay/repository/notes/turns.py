@@ -5,6 +5,8 @@ turns/<cluster>/claims/20261124020001-<lineage>-0   the first claim of the backu
 turns/<cluster>/claims/20261124140731-extra-0       the same for an extra backup
 turns/<cluster>/notices/4711                        the claim of the notice about what etcd had created at this revision
 turns/<cluster>/notices/archived-<backup>-120-4800  the claim that the archive after this backup has these revisions
+turns/<cluster>/notices/auth-state-on-7             when a host first saw this revision of etcd's users and roles
+turns/<cluster>/notices/auth-backup-2026112514      the claim of this hour's backup for a change to users or roles
 """
 
 from __future__ import annotations
@@ -103,6 +105,20 @@ class TurnNotes:
     def claim_archived(self, archived: ArchivedRange, now: datetime, key: SigningKey) -> None:
         """Tell the hosts that cannot decrypt the batches of this one how far they reach."""
         self._claim(f"{self._notices}archived-{archived.backup}-{archived.first}-{archived.last}", now, key)
+
+    def claim_auth_state(self, state: str, now: datetime, key: SigningKey) -> Claim | None:
+        """Record that etcd's users and roles have this `state`. Returns the claim of a host that saw it earlier, if any."""
+        return self._claim(f"{self._notices}auth-state-{state}", now, key)
+
+    def claim_auth_backup(self, now: datetime, key: SigningKey) -> Claim | None:
+        """Claim a backup for a change to users or roles. Returns the claim of such a backup within the last hour, if any."""
+        hour = timedelta(hours=1)
+        previous, current = (
+            f"{self._notices}auth-backup-{time.astimezone(UTC):%Y%m%d%H}" for time in (now - hour, now)
+        )
+        notes = read_notes(self._repository, previous, _one_of([previous]), "claim", _decode_claim)
+        recent = next((claim for _, claim in notes if abs(now - claim.time) < hour), None)
+        return recent or self._claim(current, now, key)
 
     def read_archived(self, lineage: str, revisions: Collection[int]) -> Iterator[ArchivedRange]:
         """The valid claims of archives that have the change after one of `revisions`."""

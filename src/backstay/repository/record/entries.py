@@ -95,6 +95,10 @@ class Entry:
     troubles: tuple[RecordedTrouble, ...] = ()
     outage: bool = False
     """Of a verdict: whether its host has found no member of etcd serving, in several runs."""
+    auth_changed: datetime | None = None
+    """Of a verdict: when a change to etcd's users or roles was noticed, if no backup contains it yet."""
+    auth_saved: datetime | None = None
+    """Of such a verdict: the last time at which etcd still had the saved users and roles, if it is known."""
 
 
 def retirement(time: datetime, new_name: str = "") -> Entry:

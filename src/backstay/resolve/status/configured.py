@@ -16,10 +16,11 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, read_receivers
 from backstay.backups.agent.alerts import read_etcd_health
+from backstay.backups.agent.auth_changes import read_auth_memory
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.due import plans_of
 from backstay.backups.agent.etcd_health import EtcdHealth
-from backstay.backups.agent.journal import CopyMemory, RunJournal, RunMemory
+from backstay.backups.agent.journal import CORRUPT, CopyMemory, RunJournal, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.repository_destination import RepositoryCopy
@@ -142,7 +143,9 @@ def cluster_status(
     is_running = not is_own_run and journal.is_running
     reports = read_reports(wiring.access.state_directory, cluster.name)
     has_backed_up = has_run or bool(reports)  # a backup by hand leaves only its report
+    auth = read_auth_memory(wiring.access.state_directory, cluster.name)
     host = HostState(
+        auth_change=None if auth is None else auth.change,
         problems=(*unstarted, *problems_of_host(cluster, wiring.access.state_directory, memory, is_running=is_running)),
         lacking=tuple(_lacking(copies)),
         reports=reports,
@@ -211,7 +214,7 @@ def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
     """`copy` with the runs of this host. Failed runs are no longer a finding when somebody has made a backup after them."""
     own = (run for run in memory.runs if run.ended > run.started or not run.good)  # others' backups have no duration
     copy = replace(copy, runs=tuple(sorted(own, key=lambda run: run.started, reverse=True)))
-    if memory.problem == RUN_KILLED.code:  # that is a trouble of its own
+    if memory.problem in (RUN_KILLED.code, CORRUPT):  # each has a finding of its own
         return copy
     last = max((run.started for run in memory.runs), default=None)
     newest = copy.state.newest if copy.state is not None else None

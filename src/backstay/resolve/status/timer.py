@@ -29,12 +29,25 @@ TIMER_SLOW = declare(
     "Backups may be late, and etcd may forget a deleted namespace before a run saves it.",
     "run `sudo backstay deploy systemd --start`",
 )
-_PERIOD = re.compile(r"^OnCalendar=\*-\*-\* \*:0/(\d+):00(?: UTC)?$", re.MULTILINE)
+_PERIOD = re.compile(r"^OnCalendar=(?:\*-\*-\* \*:(?:0/(\d+)|\*):00(?: UTC)?|(hourly))$", re.MULTILINE)
 
 
 def has_timer(cluster: Cluster, access: Access) -> bool:
     """Whether this host has a timer for `cluster`. Every user can see that."""
     return any(map(os.path.lexists, _timers(cluster, access)))
+
+
+def timer_period(cluster: Cluster, access: Access, *, is_maintainer: bool) -> timedelta | None:
+    """Return the time between two starts of this host's timer, or None if it has none or the period is unknown."""
+    own, packaged = _timers(cluster, access)
+    if is_maintainer:
+        minutes = _minutes_of(own.with_stem(f"{own.stem}-maintain"))
+    elif os.path.lexists(packaged):
+        drop_ins = (own.with_name(f"{name}.d") for name in (packaged.name, "backstay@.timer"))
+        minutes = None if any(map(os.path.exists, drop_ins)) else _minutes_of(packaged)
+    else:
+        minutes = _minutes_of(own)
+    return None if minutes is None else timedelta(minutes=minutes)
 
 
 def _timers(cluster: Cluster, access: Access) -> tuple[Path, Path]:
@@ -75,10 +88,10 @@ def _slowness(timer: Path, cluster: Cluster, access: Access) -> Finding | None:
 
 
 def _minutes_of(timer: Path) -> int | None:
-    """The period of a timer that is slower than a minute. None if a person has given it a calendar of their own."""
+    """Return the period of a timer, or None if it does not exist or an operator has given it another calendar."""
     with suppress(OSError, ValueError):
         if (found := _PERIOD.search(timer.read_text(encoding="utf-8"))) and not os.path.exists(f"{timer}.d"):
-            return int(found[1])
+            return 60 if found[2] else int(found[1] or 1)
     return None
 
 

@@ -85,3 +85,66 @@ def test_the_board_asks_for_metrics_that_exist_in_queries_that_prometheus_reads(
     command = [peers.tool("promtool").program, "check", "rules", tmp_path / "rules.yaml"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def deadline_series(role: str, instance: str, deadlines: list[int]) -> dict[str, str]:
+    """Return the series of one exporter. `deadlines` has the published deadline for each sample, in minutes."""
+    labels = f'cluster="prod",role="{role}",instance="{instance}"'
+    values = " ".join(str(60 * minute) for minute in deadlines)
+    return {"series": f"backstay_report_deadline_timestamp_seconds{{{labels}}}", "values": values}
+
+
+def healthy_week(step: int) -> list[dict[str, str]]:
+    """Return a week of a CronJob that changes its node daily and backs up for three hours a night, and of hourly maintenance."""
+    day, minutes = 24 * 60, range(0, 7 * 24 * 60 + step, step)
+    nodes = [[0], [0], [0]]
+    for minute in minutes[1:]:
+        start_of_day = minute - minute % day
+        deadline = start_of_day + 4 * 60 + 5 if minute % day < 3 * 60 else minute + 5
+        for number, node in enumerate(nodes):
+            node.append(deadline if number == minute // day % len(nodes) else node[-1])
+    maintenance = [minute - minute % 60 + 60 for minute in minutes]
+    return [
+        *(deadline_series("agent", f"cp{number}", node) for number, node in enumerate(nodes)),
+        deadline_series("maintainer", "vault", maintenance),
+    ]
+
+
+@pytest.mark.slow
+def test_a_dead_timer_fires_ten_minutes_after_its_deadline_and_a_healthy_week_is_quiet(tmp_path: Path) -> None:
+    fired = {"exp_labels": {"cluster": "prod", "role": "agent", "severity": "critical"}}
+    stale_file = deadline_series("agent", "cp1", [min(minute, 18) + 2 for minute in range(60)])
+    dead = {
+        "interval": "1m",
+        "input_series": [stale_file, deadline_series("maintainer", "vault", [60] * 60)],
+        "alert_rule_test": [
+            {"eval_time": "30m", "alertname": "BackstayTimerDead", "exp_alerts": []},
+            {"eval_time": "45m", "alertname": "BackstayTimerDead", "exp_alerts": [fired]},
+        ],
+    }
+    steady = {
+        'promised_rpo_seconds{cluster="prod"}': "90000x2016",
+        'last_success_timestamp_seconds{cluster="prod",copy="near"}': " ".join(
+            f"{day * 86400}x287" for day in range(8)
+        ),
+        'last_run_timestamp_seconds{cluster="prod",role="agent"}': "0+300x2016",
+    }
+    healthy = {
+        "interval": "5m",
+        "input_series": [
+            *healthy_week(5),
+            *({"series": f"backstay_{name}", "values": one} for name, one in steady.items()),
+        ],
+        "promql_expr_test": [
+            {"expr": 'count_over_time(ALERTS{alertstate="firing"}[7d])', "eval_time": "7d", "exp_samples": []}
+        ],
+    }
+    written = {
+        "rule_files": [str(rules_without_words(tmp_path))],
+        "evaluation_interval": "15m",
+        "tests": [dead, healthy],
+    }
+    (tmp_path / "test.yaml").write_text(yaml.safe_dump(written))
+    command = [peers.tool("promtool").program, "test", "rules", tmp_path / "test.yaml"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr

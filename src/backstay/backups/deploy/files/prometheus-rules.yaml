@@ -1,6 +1,6 @@
 # Alerts on the metrics of `backstay run` (docs/reference/metrics.md). Load it with `rule_files`.
-# They fire on the troubles that `backstay status` shows, never on its notes. Only the two rules about silence watch the metrics
-# themselves.
+# They fire on the troubles that `backstay status` shows, never on its notes. Only BackstayTimerDead and the two rules about
+# silence watch the metrics themselves.
 # A series that ends, because its host is gone, counts for seven more days as it last was: silence is an alarm.
 # A cluster that is given up needs a silence for these days.
 # The label `config` tells clusters of the same name apart. If your targets have a label `cluster`, set `honor_labels: true`.
@@ -19,6 +19,12 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: a backup is overdue and no run has started"
           description: "The timer, its host or its pod is gone. Start `backstay run --once --cluster '{{ $labels.cluster }}'` there."
+      - alert: BackstayTimerDead
+        expr: time() - max by (cluster, config, role) (last_over_time(backstay_report_deadline_timestamp_seconds[7d])) > 600
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the next run of the {{ $labels.role }} is more than 10 minutes overdue"
+          description: "Its timer, CronJob or service has stopped, or a run hangs. Check it with `systemctl list-timers 'backstay*'` or `kubectl get cronjobs -A`."
       - alert: BackstayNothingSaved
         expr: max by (cluster, config) (last_over_time(backstay_promised_rpo_seconds[7d])) unless on (cluster, config) last_over_time(backstay_last_success_timestamp_seconds[7d])
         for: 30m

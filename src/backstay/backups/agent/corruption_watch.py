@@ -1,0 +1,158 @@
+"""Notices between two backups that data files have vanished, or that a restore or a verification has found corruption.
+
+Reading the whole state of a repository is expensive, so it is read only when that evidence changes.
+"""
+
+import hashlib
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent.destination import CopyState
+from backstay.backups.agent.journal import CopyMemory, RunMemory
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.blobs.interface import list_after
+from backstay.durable import LocalDisk
+from backstay.durable.notes import read_note, write_note
+from backstay.durable.state_directory import StateDirectory
+from backstay.repository.lineage.catalogue import listed_manifests, read_catalogue, read_manifest
+from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference
+from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.notes.verification_results import PREFIX
+from backstay.repository.object_names import DAMAGE_REPORTS, RUNS
+from backstay.repository.points.damage import ESSENTIAL
+from backstay.repository.repository import Repository
+from backstay.runtime import file_status
+from backstay.runtime.workers import ThreadedWorkers
+from backstay.text.typed_json import from_json, to_json
+
+_PAUSE = timedelta(minutes=30)
+"""The time between two checks of a repository, unless it is a directory that each run uses for the change archive anyway."""
+_PATIENCE_SECONDS = 20.0
+_MOST_FILES = 16
+"""How many of a backup's files are looked for. Cleanup jobs tend to delete the largest files, so those are chosen."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Check:
+    """The last check of one repository."""
+
+    time: datetime
+    on_host: str
+    """A digest of the damage reports in the state directory."""
+    in_repository: str = ""
+    """A digest of the damage reports, the missing files and the recent verification results in the repository."""
+    has_failed: bool = False
+
+
+class CorruptionWatch:
+    """The checks of one cluster's repositories on this host. Use it with the lock of the run."""
+
+    def __init__(self, promised: Promised, state: Path, locations: Mapping[str, str]) -> None:
+        self._state = state
+        self._file = StateDirectory(state).cluster(promised.cluster).corruption_checks
+        has_archive = promised.has_archive or promised.changes_kept is not None
+        self._in_use = {name for name, location in locations.items() if has_archive and "://" not in location}
+
+    def changed_states(
+        self, copies: Sequence[RepositoryCopy], memory: RunMemory, now: datetime, *, at_once: bool
+    ) -> dict[str, CopyState]:
+        """Return the state of each repository that has new evidence. One that cannot be read is skipped."""
+        checks, on_host = self._load(), self._reports_on_host()
+        due = [copy for copy in copies if at_once or self._is_due(copy.name, checks.get(copy.name), on_host, now)]
+        if not due:
+            return {}
+        before = {copy.name: checks.get(copy.name, _Check(time=now, on_host="")) for copy in due}
+        jobs = {copy.name: partial(_check, copy, before[copy.name], memory.of(copy.name), now) for copy in due}
+        states = {}
+        for name, result in ThreadedWorkers().work(jobs, _PATIENCE_SECONDS).items():
+            if isinstance(result, errors.BackstayError):
+                checks[name] = replace(before[name], time=now, on_host=on_host, has_failed=True)
+                continue
+            digest, state = result
+            checks[name] = _Check(time=now, on_host=on_host, in_repository=digest)
+            if state is not None:
+                states[name] = state
+        with suppress(errors.BackstayError):  # the next run repeats the check
+            write_note(
+                LocalDisk(), self._file, json.dumps({name: to_json(one) for name, one in checks.items()}).encode()
+            )
+        return states
+
+    def _is_due(self, name: str, last: _Check | None, on_host: str, now: datetime) -> bool:
+        if last is None or last.on_host != on_host or (name in self._in_use and not last.has_failed):
+            return True
+        return not timedelta(0) <= now - last.time < _PAUSE
+
+    def _reports_on_host(self) -> str:
+        reports: list[Path] = []
+        with suppress(OSError):
+            for pattern in (f"*/{DAMAGE_REPORTS}**/*", f"*/copies/*/{DAMAGE_REPORTS}**/*"):
+                reports += file_status.glob(self._state, pattern)
+        return _digest(sorted(reports))
+
+    def _load(self) -> dict[str, _Check]:
+        try:
+            stored = json.loads(read_note(self._file))
+            return {name: from_json(_Check, fields, ignores_unknown=True) for name, fields in stored.items()}
+        except OSError, ValueError, AttributeError:
+            return {}
+
+
+def _check(copy: RepositoryCopy, last: _Check, memory: CopyMemory, now: datetime) -> tuple[str, CopyState | None]:
+    """Return the digest of the evidence in `copy`, and its state if the evidence has changed."""
+    with (copy.opened_for_changes or copy.opened)() as repository:
+        reports = repository.damage_reports.read()
+        results = list_after(repository.store, PREFIX, f"{PREFIX}{now - timedelta(days=1):%Y%m%d}")
+        state = copy.state_of(repository)
+        state.keep_root_documents(repository)  # a lost repository is created again with these keys
+        lineage = state.lineage(copy.cluster)
+        newest = _newest_backup(repository, lineage) if lineage else None
+        missing = [] if newest is None else _missing_files(repository, newest)
+    # A newer backup, for example from another host, may depend on a file that was reported earlier.
+    digest = _digest((reports, missing, [blob.name for blob in results], memory.last_good if reports else None))
+    if digest == last.in_repository:
+        return digest, None
+    if newest is not None and missing:
+        with copy.opened() as repository:
+            _report_missing_files(repository, newest.id)
+    with copy.open() as opened:
+        return digest, opened.state(now)
+
+
+def _newest_backup(repository: Repository, lineage: str) -> Manifest | None:
+    sequences = listed_manifests(repository, f"{lineage}/").get(lineage, ())
+    manifests = (read_manifest(repository, lineage, sequence, None) for sequence in reversed(sequences))
+    return next((manifest for manifest in manifests if manifest.kind == BACKUP), None)
+
+
+def _missing_files(repository: Repository, point: Manifest) -> list[str]:
+    """Return the names of the essential files of `point` that are missing or have the wrong size."""
+
+    def is_stored(run: RunReference) -> bool:
+        try:
+            return repository.store.stat(run.name).size == run.size
+        except errors.BlobNotFound:
+            return False
+
+    largest = sorted(point.of_kind(*ESSENTIAL), key=lambda run: run.size, reverse=True)[:_MOST_FILES]
+    return [run.name for run in largest if not is_stored(run)]
+
+
+def _report_missing_files(repository: Repository, backup: str) -> None:
+    """Report the files that a restore would need. Only the catalogue shows whether a merged file has replaced them."""
+    points = [point for point in read_catalogue(repository).points if point.id == backup]
+    sizes = {blob.name: blob.size for blob in repository.store.list(RUNS)}
+    for point in points:
+        for name in _missing_files(repository, as_stored(point, sizes)):
+            repository.damage_reports.add(name)
+
+
+def _digest(evidence: object) -> str:
+    return hashlib.sha256(repr(evidence).encode()).hexdigest()

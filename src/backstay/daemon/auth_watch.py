@@ -1,0 +1,118 @@
+"""Asks etcd for the revision of its users and roles, and decides whether this host takes a backup to save a change.
+
+The hosts of a cluster agree through claims in their repositories, so that one of them takes the backup, at most once an hour.
+"""
+
+import logging
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent.auth_changes import (
+    BETWEEN_BACKUPS,
+    NEVER_USED,
+    AuthMemory,
+    observed,
+    read_auth_memory,
+    store_auth_memory,
+)
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.crypto.signatures import SigningKey
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.repository.notes.turns import Claim, TurnNotes
+from backstay.runtime.clock import Clock
+from backstay.runtime.workers import ThreadedWorkers, outcome
+
+_log = logging.getLogger(__name__)
+_ASK_SECONDS = 5.0
+_PATIENCE_SECONDS = 20.0
+_CLOCKS_DIFFER = timedelta(seconds=10)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AuthWatch:
+    """The check of one run. `copies` are the repositories whose last backup has not failed. No method raises an error."""
+
+    cluster: str
+    state: Path
+    copies: Sequence[RepositoryCopy]
+    connect: Callable[[], ConnectionOptions]
+    clock: Clock
+
+    def is_backup_due(self, newest: datetime | None, *, is_requested: bool) -> bool:
+        """Check etcd, and return whether this host has to take a backup. `newest` is the last backup that it knows of."""
+        state = outcome(lambda: auth_state(self.connect()))
+        if not isinstance(state, str):
+            _log.info("the revision of etcd's users and roles is unknown: %s", state)
+            return False
+        now, before = self.clock.now(), read_auth_memory(self.state, self.cluster)
+        memory = observed(before and before.after_backup(newest), state, now)
+        if memory.noticed is not None and (before is None or before.state != state):
+            memory = replace(memory, noticed=self._first_sighting(state, before, now))
+        is_due = False
+        if memory.noticed is not None and not is_requested:
+            memory, is_due = self._decide(memory.after_backup(self._newest_backup(now) or newest), newest, now)
+        store_auth_memory(self.state, self.cluster, memory)
+        return is_due
+
+    def _decide(self, memory: AuthMemory, newest: datetime | None, now: datetime) -> tuple[AuthMemory, bool]:
+        if memory.noticed is None:
+            return memory, False
+        if memory.claimed is not None and abs(now - memory.claimed) < BETWEEN_BACKUPS:
+            return memory, newest is None or newest < memory.claimed  # the run that made the claim may have been killed
+        # One repository after the other, so that two hosts cannot each win in one of them.
+        for copy in self.copies:
+            if self._in_each([copy], partial(_claim, lambda notes, key: notes.claim_auth_backup(now, key))):
+                return memory, False
+        return replace(memory, claimed=now), True
+
+    def _first_sighting(self, state: str, before: AuthMemory | None, now: datetime) -> datetime:
+        """Return when any host first saw `state`. After a restore, a claim may be about an earlier use of the same revision."""
+        claims = self._in_each(self.copies, partial(_claim, lambda notes, key: notes.claim_auth_state(state, now, key)))
+        times = (claim.time for claim in claims if before is None or claim.time > before.checked - _CLOCKS_DIFFER)
+        return min([now, *times])
+
+    def _newest_backup(self, now: datetime) -> datetime | None:
+        def newest(copy: RepositoryCopy) -> datetime | None:
+            with copy.open() as opened:
+                return opened.newest(now)
+
+        return max((time for time in self._in_each(self.copies, newest) if time <= now), default=None)
+
+    @staticmethod
+    def _in_each[Result](
+        copies: Sequence[RepositoryCopy], work: Callable[[RepositoryCopy], Result | None]
+    ) -> list[Result]:
+        """Return the results of the repositories that respond. If none does, this host acts alone."""
+        results = ThreadedWorkers().work({copy.name: partial(work, copy) for copy in copies}, _PATIENCE_SECONDS)
+        return [one for one in results.values() if one is not None and not isinstance(one, errors.BackstayError)]
+
+
+def _claim(claim: Callable[[TurnNotes, SigningKey], Claim | None], copy: RepositoryCopy) -> Claim | None:
+    with copy.opened() as repository:
+        return claim(TurnNotes(repository, copy.cluster), copy.state_of(repository).signing_key())
+
+
+def auth_state(options: ConnectionOptions) -> str | None:
+    """Return a text that changes with every change to users and roles, or None if etcd does not report their revision."""
+    options = replace(options, dial_timeout_seconds=_ASK_SECONDS, command_timeout_seconds=_ASK_SECONDS)
+    try:
+        with Client(options) as client:
+            status = client.auth.status()
+    except errors.RequestRefused:  # etcd 3.4 only has a metric
+        from backstay.etcd.metrics_page import read_metric
+
+        values = (
+            outcome(partial(read_metric, options, one, "etcd_debugging_auth_revision")) for one in options.endpoints
+        )
+        revision = max((value for value in values if isinstance(value, float)), default=None)
+        return None if revision is None else _state_text(round(revision), is_enabled=False)
+    return _state_text(status.revision, is_enabled=status.is_enabled)
+
+
+def _state_text(revision: int, *, is_enabled: bool) -> str:
+    return f"{'on' if is_enabled else 'off'}-{revision}" if is_enabled or revision > 1 else NEVER_USED
