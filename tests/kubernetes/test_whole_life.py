@@ -11,7 +11,7 @@ from tests.support.life.footprint import MARK, faults_of_files
 from tests.support.life.plans import ACCIDENTS, ORDINARY, SEEDS, Plan, Setup, draw, fullest_plans
 from tests.support.life.promises import live
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = pytest.mark.timeout(3600)
 
 LIVES = {
     "one-host": Plan(
@@ -21,6 +21,7 @@ LIVES = {
     "upgraded": Plan(setup=Setup(hosts=3, far="bucket"), events=("upgrade",)),
     "maintenance": Plan(setup=Setup(), events=tuple(events.MAINTENANCE)),
     "rolling-maintenance": Plan(setup=Setup(hosts=3), events=tuple(events.MAINTENANCE)),
+    "archive-service": Plan(setup=Setup(has_archive=True), events=("lost-spools", "deliberate-recovery")),
 }
 
 

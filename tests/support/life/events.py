@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import glob
+import json
 import os
 import signal
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
+from datetime import timedelta
 
 from tests.support.hosts.kubelet import DATA, MANIFESTS
 from tests.support.life.client import KINDS, NAMESPACES
@@ -162,6 +164,55 @@ def lose_share_briefly(life: Installation) -> None:
     life.user.let_timers_fire(2)
 
 
+def compact_between_runs(life: Installation) -> None:
+    """Somebody compacts changes that are not archived yet, so that the archive has a gap."""
+    life.user.let_timers_fire(2)
+    _delete_and_compact(life)
+    life.user.let_timers_fire(2, 2)
+
+
+def lose_spools(life: Installation) -> None:
+    """The batches in the state directories are deleted, and later the whole spools, while etcd compacts."""
+    for part in ("runs", ""):
+        life.let_client_write()
+        life.user.let_timers_fire(2, 2)
+        life.site.tell(f"archive-etcd/{part} is deleted on every machine")
+        life.control_archives("stop")
+        for machine in life.cluster.members:
+            machine.do(f"rm -rf /var/lib/backstay/*/archive-etcd/{part}")
+        if not part:
+            _delete_and_compact(life)
+        life.control_archives("start")
+        life.user.let_timers_fire(2, 2)
+
+
+def _delete_and_compact(life: Installation) -> None:
+    maps = f"{NAMESPACES}/default/configmaps"
+    life.api_server.call("POST", maps, {"metadata": {"name": "passing"}})
+    life.api_server.call("DELETE", f"{maps}/passing")
+    life.let_client_write()
+    revision = json.loads(life.cluster.etcdctl("get nothing -w json"))["header"]["revision"]
+    life.site.tell(f"etcd is compacted at revision {revision}")
+    life.cluster.etcdctl(f"compact {revision}")
+
+
+def recover_earlier_state(life: Installation) -> None:
+    """The user deliberately goes back by a few minutes, and so gives up changes that are archived."""
+    life.let_client_write()
+    life.user.let_timers_fire(2, 2)
+    wanted = life.site.now
+    for _ in range(2):
+        life.let_client_write()
+        life.user.let_timers_fire(2)
+    user = life.user
+    command = f"backstay recover --hosts {user.hosts}" if life.setup.hosts > 1 else "sudo backstay recover"
+    with life.client.disaster(allowed_since=wanted - timedelta(minutes=2)):
+        user.type(f"{command} --at {wanted - timedelta(seconds=1):%Y-%m-%dT%H:%M:%SZ}", with_credentials=True)
+        life.require_objects()
+    life.let_client_write()
+    user.let_timers_fire(2, 2)
+
+
 def kill_runs(life: Installation) -> None:
     """A run is killed with all its processes, first while it reads etcd, and then in its drill. The timers fire after each kill."""
     machine = life.cluster.members[0]
@@ -307,6 +358,9 @@ MAINTENANCE: dict[str, Callable[[Installation], None]] = {
     "reboots": reboot,
     "rolling-upgrade": upgrade_members,
     "share-away-briefly": lose_share_briefly,
+    "archive-gap": compact_between_runs,
+    "lost-spools": lose_spools,
+    "deliberate-recovery": recover_earlier_state,
 }
 """Ordinary events that take many runs of the timers. Only written plans have them."""
 BROKEN_BY: dict[str, dict[str, object]] = {
