@@ -105,7 +105,10 @@ def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datet
         if point.sequence > held.sequence and not is_before_loss:
             break
         points.append(point)
-    archived = Timeline(repository, points).archive_end().time if points else None
+    timeline = Timeline(repository, points)
+    if hold.break_kind is BreakKind.CHANGES_LOST and (abandoned := timeline.abandoned_at(held)) is not None:
+        return abandoned  # an earlier release has continued the archive with the new history
+    archived = timeline.archive_end().time if points else None
     times = [held.time, *(point.time for point in points)]
     # The clock of a reverted host may be behind. After lost changes, no later batch is added to these backups.
     if archived is not None and (archived <= hold.time or hold.break_kind is BreakKind.CHANGES_LOST):

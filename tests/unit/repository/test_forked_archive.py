@@ -101,3 +101,8 @@ def test_a_sweep_keeps_the_lost_branch_after_a_backup_has_taken_over_the_other_o
 def test_the_archive_ends_with_the_later_branch(fork: Fork, has_key: bool) -> None:
     end = Timeline(fork.repo.repository(readable=has_key), fork.repo.catalogue().points).archive_end()
     assert end == (BEGIN + timedelta(seconds=9 + fork.cluster.revision - fork.common), "")
+
+
+def test_the_end_of_the_lost_branch_is_known_without_a_key(fork: Fork) -> None:
+    timeline = Timeline(fork.repo.repository(readable=False), fork.repo.catalogue().points)
+    assert timeline.abandoned_at(timeline.points[0]) == BEGIN + timedelta(seconds=4)

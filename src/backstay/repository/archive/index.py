@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from functools import cached_property, partial
 from heapq import nlargest
+from itertools import pairwise
 from typing import NamedTuple
 
 from backstay import errors
@@ -111,6 +112,13 @@ class BatchIndex:
         """Check whether two batches after `point` have the same position, which means that there are several chains."""
         own = self._numbered.get(point.sequence, ())
         return len({parts.number for parts, _ in own}) < len(own)
+
+    def abandoned_second(self, point: Manifest) -> int | None:
+        """Return the last second of the branch after `point` that was abandoned last, or None if there is no fork."""
+        if not self.is_forked(point):
+            return None
+        by_time = sorted((parts.second, parts.number) for parts, _ in self._numbered[point.sequence] if parts.second)
+        return max((second for (second, number), (_, later) in pairwise(by_time) if later <= number), default=None)
 
     def busy_roots(self) -> set[int]:
         """The sequences of the backups that followers may be following now.

@@ -172,6 +172,11 @@ class Timeline:
         second = self._archive.index(point.lineage).last_second(point)
         return None if second is None else time_of(second)
 
+    def abandoned_at(self, point: Manifest) -> datetime | None:
+        """Return when the last abandoned branch after `point` ends, or None if the archive is not forked. Needs no identity."""
+        second = self._archive.index(point.lineage).abandoned_second(point)
+        return None if second is None else time_of(second)
+
     def after(self, point: Manifest) -> tuple[Window, ...]:
         """The windows that begin at `point`."""
         return self._archive.after(point)
