@@ -148,6 +148,36 @@ def test_a_manual_backup_before_the_next_run_finds_the_revert(machine: RevertedE
     machine.require_reported_loss()
 
 
+@both_reverts
+def test_a_revert_to_a_state_before_the_last_backup_keeps_the_changes_after_it(
+    machine: RevertedEtcd, with_state: bool
+) -> None:
+    machine.set_up()
+    machine.save_orders()
+    machine.hosts.must("backup")
+    machine.write("/late/")
+    machine.run_timers()
+    saved = machine.hosts.now() + timedelta(seconds=30)
+    machine.revert(with_state=with_state)
+    machine.write("/after/", ORDERS + 4)
+    machine.run_timers(3)
+    machine.require_archive_continues()
+    assert (machine.subjects(), len(machine.holds())) == ([LOST], 1)
+    assert "/late/0" in machine.restored_keys("--at", f"{saved:%Y-%m-%dT%H:%M:%SZ}")
+
+
+@both_reverts
+def test_a_second_revert_to_the_same_snapshot_is_held_too(machine: RevertedEtcd, with_state: bool) -> None:
+    machine.play(with_state=with_state, writes=ORDERS + 4, compacts=False)
+    saved = machine.hosts.now() + timedelta(seconds=30)
+    machine.revert(with_state=with_state)
+    machine.write("/again/", 3 * ORDERS)
+    machine.run_timers(3)
+    assert len(machine.holds()) == 2
+    assert "/latest/0" in machine.restored_keys("--at", f"{saved:%Y-%m-%dT%H:%M:%SZ}")
+    machine.require_archive_continues()
+
+
 def test_the_held_state_outlives_the_retention_period(machine: RevertedEtcd) -> None:
     machine.play(with_state=True, writes=ORDERS + 4, compacts=False)
     for _ in range(8):
