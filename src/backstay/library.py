@@ -10,6 +10,7 @@ keeps only their positions in memory, and works the same for a snapshot file, a 
 from __future__ import annotations
 
 import os
+import warnings
 import weakref
 from collections.abc import Callable, ItemsView, Iterator, Mapping, Sequence, ValuesView
 from contextlib import ExitStack
@@ -22,6 +23,7 @@ from backstay.kube.release import Release
 from backstay.kube.values import Head, JsonObject, KubernetesObject
 from backstay.resolve.connection_options import resolve
 from backstay.resolve.decryption_keys import decryption_of
+from backstay.resolve.point_in_time import state_of_opened
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import NO_CACHE, Sources
 from backstay.runtime.closeable import Closing
@@ -31,6 +33,7 @@ from backstay.text.values import Revision
 
 if TYPE_CHECKING:
     from backstay.kube.compare import ObjectChange
+    from backstay.sources.repository.saved_state import SavedState
 
 _EVERYTHING = Selection()
 _Path = str | Path
@@ -61,6 +64,11 @@ class Backup(Closing, Mapping[str, JsonObject]):
     def revision(self) -> int:
         """The etcd revision of these objects."""
         return self._objects.revision
+
+    @property
+    def state(self) -> SavedState | None:
+        """The state that `open_source` has chosen in a repository, and what it omits. None for other sources."""
+        return state_of_opened(self._objects)
 
     @property
     def release(self) -> str:
@@ -184,8 +192,11 @@ def open_source(
 ) -> Backup:
     """The objects of a snapshot file, a data directory, a repository (a directory or an address), or `live`.
 
-    `at` is a revision; for a repository it can also be a point: `latest`, a tag, a time. `encryption_config` is the API
-    server's file for encryption at rest, with KMS keys in `kms_keys`. `identities` are files that decrypt a repository, whose
+    Without `at`, a repository is read at its newest saved state, including the change archive. If newer changes cannot be read,
+    the result is the newest readable state, a `UserWarning` is issued, and `Backup.state.omissions` has the reasons.
+
+    `at` is a revision; for a repository it can also be `latest` (the latest backup), a tag or a time. `encryption_config` is the
+    API server's file for encryption at rest, with KMS keys in `kms_keys`. `identities` are files that decrypt a repository, whose
     storage is accessed with the credentials in `environment`. `endpoints`, `cacert`, `cert`, `key`, `user` and `password` are for
     `live`. With `adopt_log`, every entry in the log of a data directory is applied, even if the log does not show that the entry
     was committed.
@@ -210,6 +221,9 @@ def open_source(
     )
     with ExitStack() as opened:
         objects = open_objects(opened.enter_context(sources.open(str(source), SilentReporter())), settings)
+        if (state := state_of_opened(objects)) is not None and not 0 < settings.at <= state.revision:
+            for omission in state.omissions:
+                warnings.warn(omission.reason, stacklevel=2)
         return Backup(objects, opened.pop_all().close)
     raise AssertionError("an ExitStack keeps no exception")
 

@@ -19,6 +19,7 @@ from backstay.cli.environment import tidy
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import shared as options
 from backstay.cli.output.reporter import for_terminal
+from backstay.errors import ExitStatus, KeyNotFound, ObjectNotFound
 
 NAME = "backstay"
 _DEBUG_VARIABLES = ("BACKSTAY_DEBUG", "ETCDCTL_DEBUG")
@@ -111,11 +112,14 @@ def _run(root: command_groups.LazyGroup, arguments: Sequence[str], invocation: I
 def _invoke(root: command_groups.LazyGroup, arguments: list[str], invocation: Invocation) -> int:
     with root.make_context(NAME, arguments, obj=invocation) as ctx:
         result = root.invoke(ctx)
-    return result if isinstance(result, int) else 0
+    status = result if isinstance(result, int) else 0
+    return ExitStatus.WARNINGS if status == 0 and invocation.has_omissions else status
 
 
 def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocation) -> int:
     status = error_handler.exit_status(caught, invocation.command)
+    if invocation.has_omissions and isinstance(caught, (KeyNotFound, ObjectNotFound)):
+        status = ExitStatus.WARNINGS  # it may exist in the changes that could not be read
     as_json = error_handler.wants_json(caught, arguments, invocation.environment, invocation.command)
     error_handler.log_failure(caught)
     text = error_handler.render(

@@ -22,6 +22,12 @@ class Invocation:
     environment: Mapping[str, str] = field(default_factory=dict)
     command: click.Command | None = None
     log: DiagnosticLog = field(default_factory=DiagnosticLog)
+    has_omissions: bool = False
+    """Whether the command has read a state that may not be the newest saved one. Success then becomes exit status 3."""
+
+    def note_omission(self) -> None:
+        """Record that the command has read such a state."""
+        self.has_omissions = True
 
 
 def current() -> Invocation:

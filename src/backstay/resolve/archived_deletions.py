@@ -26,20 +26,6 @@ from backstay.text.plural import counted
 from backstay.text.values import Revision
 
 
-def warn_of_mass_deletion(repository: Repository, newest: State, access: Access, reporter: Reporter) -> None:
-    """Say so if the `newest` archived state has lost many keys since its backup. Damage is left to the restore."""
-    backup = newest.point
-    since = Revision(facts_of(repository, backup).revision)
-    revision = None
-    with suppress(*DAMAGE), open_state(repository, newest) as archive:
-        revision = revision_before_fall(archive, since, max_key_loss_of(access, backup.cluster))
-    if revision is not None:
-        reporter.warn(
-            f"many keys were deleted since the last backup, and this state lacks them; `{_at(newest, revision)}` is the "
-            "state before that"
-        )
-
-
 def warn_of_newer_values(
     sources: Sources, source: str, selections: Sequence[Selection], etcd: Source, reporter: Reporter
 ) -> None:

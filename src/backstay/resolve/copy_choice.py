@@ -18,13 +18,14 @@ from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.lineage.catalogue import readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.candidates import read_candidates
-from backstay.repository.points.selection import LATEST, choose, choose_point
+from backstay.repository.points.selection import LATEST, choose, choose_point, newest_of
 from backstay.repository.repository import Repository
 from backstay.resolve.default_repository import names_id
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, configured_cluster
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
+from backstay.sources.repository.saved_state import Omission
 from backstay.telemetry import Reporter, SilentReporter
 from backstay.telemetry.details import tell_detail
 from backstay.text.times import moment_text
@@ -112,13 +113,14 @@ class CopyChoice:
         return bool(self.locked_ahead) or self.has_newer_file or stands_in
 
     @property
-    def doubts(self) -> list[str]:
+    def omissions(self) -> tuple[Omission, ...]:
         """Why a copy that was not read may have a newer state than the best one."""
-        found = [_unreadable(copy.name, copy.problem) for copy in self.copies[1:] if copy.problem is not None]
-        found += [f"{copy.name} has a newer state, which needs its key" for copy in self.locked_ahead]
+        failed = ((copy.name, copy.problem) for copy in self.copies[1:] if copy.problem is not None)
+        found = [Omission(_unreadable(name, problem), is_known=False) for name, problem in failed]
+        found += [Omission(f"{copy.name} has a newer state, which needs its key") for copy in self.locked_ahead]
         if self.has_newer_file:
-            found.append("a folder of plain files has a newer backup")
-        return found
+            found.append(Omission("a folder of plain files has a newer backup"))
+        return tuple(found)
 
     def warnings(self, now: datetime) -> Iterator[str]:
         """A sentence for each copy that may have a better state."""
@@ -131,8 +133,8 @@ class CopyChoice:
             yield advice("{} has a newer state, of {} UTC; to read it, add --identity with its key", copy.name, until)
 
 
-def rank(copies: Sequence[SavedCopy]) -> CopyChoice:
-    """The choice among `copies`, which are in the order of backstay.toml."""
+def rank(copies: Sequence[SavedCopy], *, accepts_older: bool = False) -> CopyChoice:
+    """The choice among `copies`, which are in the order of backstay.toml. `choose_state` explains `accepts_older`."""
     ranked: list[SavedCopy] = []
     for copy in copies:
         older = (place for place, other in enumerate(ranked) if copy.is_newer_than(other))
@@ -140,7 +142,7 @@ def rank(copies: Sequence[SavedCopy]) -> CopyChoice:
     first = copies[0]
     if ranked[0].revision is None:  # the command reports the missing key, or the error of the first copy
         best = next((copy for copy in copies if copy.locked_until is not None), first)
-    elif first.revision is None and first.is_locked_beyond(ranked[0]):
+    elif not accepts_older and first.revision is None and first.is_locked_beyond(ranked[0]):
         best = first  # a missing key is no reason to hand out an older state
     else:
         best = ranked[0]
@@ -148,7 +150,7 @@ def rank(copies: Sequence[SavedCopy]) -> CopyChoice:
 
 
 def choose_copy(
-    default: Named, access: Access, cluster: str, at: str, reporter: Reporter, cache: Path | None = None
+    default: Named, access: Access, cluster: str, at: str, reporter: Reporter, cache: Path | None = None, *, accepts_older: bool = False
 ) -> CopyChoice:
     """The copy with the best state for `at`, which is any value of --at, or empty for the newest state of the archive.
 
@@ -158,10 +160,11 @@ def choose_copy(
     configured = configured_cluster(default, cluster)
     if configured is None or names_id(at) or default.entry not in configured.repositories:
         return alone
-    jobs = {default.entry.name: partial(_ask, default, access, cluster, at, cache)}
+    ask = partial(_ask, access=access, at=at, cache=cache, accepts_older=accepts_older)
+    jobs = {default.entry.name: partial(ask, default, cluster)}
     for entry in configured.repositories:
         if entry.form is Form.REPOSITORY and entry != default.entry:
-            jobs[entry.name] = partial(_ask, replace(default, entry=entry), access, configured.name, at, cache)
+            jobs[entry.name] = partial(ask, replace(default, entry=entry), configured.name)
     plain = [entry for entry in configured.repositories if entry.form is Form.PLAIN and not at]
     if len(jobs) == 1 and not plain:
         return alone
@@ -169,7 +172,7 @@ def choose_copy(
     answers = ThreadedWorkers().work(jobs, _PATIENCE_SECONDS)
     if isinstance(answers[default.entry.name], errors.Usage):
         return alone
-    choice = rank(list(_copies(answers, cluster)))
+    choice = rank(list(_copies(answers, cluster)), accepts_older=accepts_older)
     for warning in choice.warnings(SystemClock().now()):
         reporter.warn(warning)
     tell_detail(f"of {', '.join(jobs)}, the best state is in {choice.best.name}")
@@ -206,7 +209,7 @@ def _copies(answers: Mapping[str, SavedCopy | errors.BackstayError], cluster: st
         yield answer if isinstance(answer, SavedCopy) else SavedCopy(name=name, cluster=cluster, problem=answer)
 
 
-def _ask(named: Named, access: Access, cluster: str, at: str, cache: Path | None) -> SavedCopy:
+def _ask(named: Named, cluster: str, *, access: Access, at: str, cache: Path | None, accepts_older: bool) -> SavedCopy:
     access = replace(access.of(named.configuration), named=named)
     copy = SavedCopy(name=named.entry.name, cluster=cluster)
     with opened_repository(
@@ -221,7 +224,10 @@ def _ask(named: Named, access: Access, cluster: str, at: str, cache: Path | None
         timeline = Timeline(repository, points)
         copy = replace(copy, oldest=points[0].time)
         try:
-            state = choose(repository, points, at, timeline=timeline) if at else timeline.newest().state
+            if at:
+                state = choose(repository, points, at, timeline=timeline)
+            else:
+                state = newest_of(timeline, accepts_older=accepts_older).state
         except errors.PointNotFound, errors.Usage:
             return copy
         except errors.KeyUnavailable:

@@ -85,12 +85,17 @@ class KubeSettings:
 
         --cluster and --at apply only to a repository. If both sources are repositories, --cluster applies to both, and --at to the
         first. If neither source is a repository, these options are refused. `at_first` and `at_second` take precedence over --at.
+
+        If no state is selected, a repository stands for its latest backup as `first`, and for its newest saved state as `second`.
         """
         access = self.sources.access
         is_first, is_second = (has_several_backups(location, access) for location in (first, second))
         plain = replace(self, sources=replace(self.sources, at="", cluster=""))
         left = plain if is_second and not is_first else self
+        if not self.revision:
+            left = replace(left, sources=replace(left.sources, default_at="latest"))
         right = replace(plain if is_first and not is_second else self, revision=0)
+        right = replace(right, sources=replace(right.sources, copies=None))  # they were chosen for `first`
         if at_second is None and (is_first or not is_second):
             at_second = ""
         with (

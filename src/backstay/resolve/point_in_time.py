@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.errors.suggest import fragment
 from backstay.formats.times import Span, read_relative, read_time
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.objects.revision_times import revision_at
@@ -28,6 +29,7 @@ from backstay.text.values import Revision
 if TYPE_CHECKING:  # most sources are files
     from backstay.repository.lineage.manifest import Manifest
     from backstay.sources import Source
+    from backstay.sources.repository.saved_state import SavedState
 
 _REVISION_OF_BACKUP = re.compile(r"(?P<backup>(?P<lineage>[0-9a-f]{16})-[0-9]+)@(?P<revision>[0-9]{1,19})")
 
@@ -44,7 +46,7 @@ def opened_objects(
     dated = at if _span(at, now) is not None and not has_several_backups(source, sources.access) else ""
     with ExitStack() as opened:
         try:
-            found = opened.enter_context(sources.open(source, reporter, at="" if dated else at))
+            found = opened.enter_context(sources.open(source, reporter, at="" if dated else at, revision=settings.at))
         except (errors.PointNotFound, errors.KeyUnavailable) as caught:
             if (recent := _after_backup(sources, source, at, settings, keys, opened)) is not None:
                 yield recent
@@ -121,6 +123,14 @@ def name_of_opened(objects: Objects) -> str:
     return state_name(source.point.manifest.id, source.point.facts.revision, objects.revision)
 
 
+def state_of_opened(objects: Objects) -> SavedState | None:
+    """Return the state of a repository from which objects were opened, or None for other sources."""
+    from backstay.sources.repository.source import RepositorySource
+
+    source = _undecrypted(objects)
+    return source.state if isinstance(source, RepositorySource) else None
+
+
 def file_of_opened(objects: Objects) -> Path:
     """The file from which objects were opened."""
     from backstay.sources.stored import StoredSource
@@ -143,7 +153,9 @@ def label_of_opened(objects: Objects) -> str:
     from backstay.sources.stored import StoredSource
 
     source, name = _undecrypted(objects), "live"
-    if isinstance(source, RepositorySource):
+    if isinstance(source, RepositorySource) and source.state.is_archived:
+        name = f"{source.point.manifest.cluster}-archive-{source.state.time:%Y-%m-%dT%H%M%SZ}"
+    elif isinstance(source, RepositorySource):
         name = f"{source.point.manifest.cluster}-backup-{source.point.manifest.time:%Y-%m-%dT%H%M%SZ}"
     elif isinstance(source, StoredSource):
         name = source.path.absolute().name
@@ -160,6 +172,10 @@ def period_of_opened(objects: Objects, now: datetime) -> str:
     backup = f"the backup of {moment_text(source.point.manifest.time, now)} UTC"
     if objects.revision == source.point.facts.revision:
         return f"read only {backup}"
+    state = source.state
+    if state.is_archived and state.time is not None and objects.revision == state.revision:
+        without = fragment("--at {}", state.backup)
+        return f"read only the state of {moment_text(state.time, now, seconds=True)} UTC; `{without}` reads {backup}"
     return f"read only revision {objects.revision}, {'after' if objects.revision > source.point.facts.revision else 'in'} {backup}"
 
 

@@ -24,6 +24,8 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import LATEST, choose, choose_newest
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_if_extra, warn_of_breaks, warn_of_deletions, warn_of_shared_names
+from backstay.resolve.chosen_state import ChosenState, choose_state
+from backstay.resolve.copy_choice import CopyChoice
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import Clock
 from backstay.runtime.malloc import keep_small_blocks
@@ -34,57 +36,34 @@ if TYPE_CHECKING:
     from backstay.snapshot.save.offline import StoredReport
 
 
-class ChosenState(NamedTuple):
-    """The state to restore with its reader, and the `backup` whose companions belong to it."""
+class StateToRestore(NamedTuple):
+    """The `chosen` state with its reader, and the `backup` whose companions belong to it."""
 
+    chosen: ChosenState
     state: State
+    """The chosen state as it is reported: a backup that has lost its history is marked as such."""
     point: PointReader
     backup: Manifest
-    since: int
-    """The newest manifest of the lineage that was read."""
-    problem: errors.BackstayError | None = None
-    """The damage of the archive that hides newer changes."""
 
 
-def choose_state(
-    repository: Repository, at: str | None, cluster: str, access: Access, reporter: Reporter
-) -> ChosenState:
-    """The state that --at names, or else the newest. Reports every reason to doubt it."""
-    catalogue = read_candidates(repository, LATEST if at is None else at, cluster)
-    if at is not None and catalogue.damage and catalogue.is_named(at):
-        reporter.warn(
-            f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because the backup that you named can be "
-            "verified on its own"
-        )
-    else:
-        catalogue.require_sound()
-    points = catalogue.of_cluster(cluster)
-    warn_of_shared_names(repository, points, reporter)
-    if at in (None, LATEST):
-        warn_of_breaks(repository, access, cluster, reporter)
-    if at is None:
-        state, problem = choose_newest(repository, points)
-        backup = points[-1]
-    else:
-        _note_time_zone(at, reporter)
-        state = choose(repository, points, at)
-        problem = None
-        backup = state.point
-    if at is None and state.window is not None:
-        from backstay.resolve.archived_deletions import warn_of_mass_deletion
-
-        warn_of_mass_deletion(repository, state, access, reporter)
-    elif at in (None, LATEST):
-        warn_if_extra(repository, state.point, access, reporter)
-    warn_of_deletions(repository, state, access, reporter)
-    point = open_chosen(repository, state)
+def state_to_restore(
+    repository: Repository, at: str, cluster: str, access: Access, reporter: Reporter, copies: CopyChoice | None = None
+) -> StateToRestore:
+    """Open the state that --at names, or else the newest one. A missing key is an error, not a reason to restore older data."""
+    chosen = choose_state(
+        repository, at, cluster, access, reporter, copies=copies, accepts_older=False, accepts_damage=True
+    )
+    state = chosen.state
+    warn_of_shared_names(repository, chosen.points, reporter)
+    if at not in ("", LATEST):
+        warn_of_deletions(repository, state, access, reporter)
     shown = state._replace(point=without_lost_history(repository, state.point))
-    return ChosenState(shown, point, backup, catalogue.last_of(state.point.lineage), problem)
+    return StateToRestore(chosen, shown, open_chosen(repository, state), state.point if at else chosen.points[-1])
 
 
 def restore_state(
     repository: Repository,
-    chosen: ChosenState,
+    chosen: StateToRestore,
     plan: PointPlan,
     *,
     clock: Clock,
@@ -94,7 +73,7 @@ def restore_state(
     """Carry out `plan`, and `then` restore the companions. No retention deletes the backup meanwhile."""
     keep_small_blocks()
     with kept_from_deletion(
-        repository, chosen.state.point, clock=clock, entropy=os.urandom, progress=progress, since=chosen.since
+        repository, chosen.state.point, clock=clock, entropy=os.urandom, progress=progress, since=chosen.chosen.last_sequence
     ) as watched:
         restored = restore(chosen.point, plan, disk=LocalDisk(), clock=clock, entropy=os.urandom, progress=watched)
         if plan.directory is not None:
@@ -137,12 +116,3 @@ def without_skip_hash_check(source: Path) -> Iterator[None]:
                 unchecked,
             )
         raise
-
-
-def _note_time_zone(at: str, reporter: Reporter) -> None:
-    """If this host is not in UTC, say how a time without an offset was understood, because it may be meant as a local time."""
-    span = read_time(at) if lacks_offset(at) else None
-    local = None if span is None else span.begin.replace(tzinfo=None).astimezone()
-    if local is not None and local.utcoffset():
-        wanted = fragment("--at {}", f"{at}{local:%z}")
-        reporter.note(f"`{at}` is a time in UTC; for the local time of this host, write `{wanted}`")

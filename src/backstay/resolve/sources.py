@@ -6,6 +6,8 @@ Used by the library, and by every command that reads keys or objects:
     with sources.open(source, reporter) as opened:                  a `backstay.sources.Source`
     with sources.open(other, reporter, at="latest") as second:      another source; this `at` replaces the `at` of `sources`
 
+Without `at`, a repository stands for its newest saved state (`chosen_state.py`).
+
 A repository is given by its address, by its name in the configuration, or as a directory with a `backstay.json`. If a file or a
 directory without `backstay.json` has the same name as a repository in the configuration, the file or directory is opened.
 `REPO@BACKUP` also names the backup, so that a command with two sources can open a different backup for each source. With a
@@ -15,7 +17,7 @@ configuration, the id of a backup or `latest` is enough (`copy_choice.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -38,13 +40,15 @@ from backstay.resolve.legacy_history import with_legacy_key
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
 from backstay.runtime import file_status, machine
+from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log
 from backstay.snapshot.opened.file_type import last_resort, other_copy
-from backstay.telemetry import Reporter
+from backstay.telemetry import Reporter, SilentReporter
 
 if TYPE_CHECKING:
     from backstay.etcd.client import Client
+    from backstay.resolve.chosen_state import ChosenState
     from backstay.resolve.copy_choice import CopyChoice
     from backstay.sources import Source
 
@@ -73,14 +77,19 @@ class Sources:
     """A snapshot that is read in place of `live`, so that no compaction takes the history away from this command."""
     copies: CopyChoice | None = None
     """The copies of the cluster, if the user has named no repository."""
+    default_at: str = ""
+    """The state of a repository if the user has selected none. Empty means the newest saved state."""
+    on_omission: Callable[[], None] = lambda: None
+    """Called when a state is opened although newer changes may exist. The command line then exits with status 3."""
 
-    def of_all_copies(self, at: str, reporter: Reporter) -> Sources:
+    def of_all_copies(self, at: str, reporter: Reporter, *, accepts_older: bool = True) -> Sources:
         """These options with the `copies` for `at`, as `choose_copy` takes it. Raises the errors of `repository_of`."""
         from backstay.resolve.copy_choice import choose_copy
 
         access = self.access
         default = repository_of(at, configured_repositories(access.config, access.environment), access, self.cluster)
-        copies = choose_copy(default, access, self.cluster, at, reporter, self.cache_directory(access))
+        cache = self.cache_directory(access)
+        copies = choose_copy(default, access, self.cluster, at, reporter, cache, accepts_older=accepts_older)
         return replace(self, copies=copies, cluster=copies.best.cluster)
 
     def in_best_copy(self, source: str) -> str:
@@ -94,13 +103,13 @@ class Sources:
         return f"{name}@{backup}" if is_latest(backup) else name
 
     @contextmanager
-    def open(self, source: str, reporter: Reporter, *, at: str | None = None) -> Iterator[Source]:
-        """Open `source` for the `with` block, and report the findings.
+    def open(self, source: str, reporter: Reporter, *, at: str | None = None, revision: int = 0) -> Iterator[Source]:
+        """Open `source` for the `with` block, and report the findings. `revision` is the one that the caller will read, if any.
 
         Raises the errors of `open_direct`, `reach` and of opening a repository. Errors about damage get the name of the file.
         """
         try:
-            with self._opened(source, reporter, self.at if at is None else at) as opened:
+            with self._opened(source, reporter, self.at if at is None else at, revision) as opened:
                 for finding in opened.findings:
                     reporter.warn(finding.sentence, code=finding.code)
                 yield opened
@@ -118,6 +127,32 @@ class Sources:
                 f"and {other_copy(source)}; " + last_resort(source),
             ) from problem
 
+    @contextmanager
+    def chosen_state(self, source: str, reporter: Reporter, at: str = "") -> Iterator[ChosenState]:
+        """Open the repository `source`, and choose the state for `at`. Raises the errors of `choose_state`."""
+        from backstay.resolve.chosen_state import choose_state
+
+        found = find_repository(source, self.access)
+        assert found is not None
+        location, point, access = found
+        cache = self.cache_directory(access)
+        at = chosen_point(point, at) or self.default_at
+        with opened_repository(
+            location, access, reporter, read_only=True, may_pin=self.may_pin, cache=cache, accepts_remains=True
+        ) as repository:
+            yield choose_state(
+                repository, at, self.cluster, access, reporter, copies=self.copies, accepts_damage=self.in_part
+            )
+
+    def report_omissions(self, source: str, reporter: Reporter) -> None:
+        """Report the newest changes that cannot be read, for a command that reads the whole history of the repository `source`."""
+        from backstay.resolve.chosen_state import report_unread
+
+        with self.chosen_state(source, SilentReporter()) as chosen:
+            report_unread(chosen, reporter)
+            if chosen.omissions:
+                self.on_omission()
+
     def connect(self, reporter: Reporter) -> Client:
         """A client of the running etcd that the connection options name; the caller closes it. Raises the errors of `reach`."""
         from backstay.etcd.client import Client
@@ -134,7 +169,7 @@ class Sources:
         return machine.cache_directory(access.environment)
 
     @contextmanager
-    def _opened(self, source: str, reporter: Reporter, at: str) -> Iterator[Source]:
+    def _opened(self, source: str, reporter: Reporter, at: str, revision: int) -> Iterator[Source]:
         from backstay.sources.open import LIVE, open_direct
 
         if source == LIVE and self.live_snapshot is not None:
@@ -144,7 +179,7 @@ class Sources:
         found = find_repository(source, self.access)
         if found is not None and found[1] == source and is_latest(source) and self.copies is None:
             chosen = self.of_all_copies(source, reporter)
-            with chosen._opened(chosen.in_best_copy(source), reporter, at) as latest:
+            with chosen._opened(chosen.in_best_copy(source), reporter, at, revision) as latest:
                 yield latest
             return
         if found is None:
@@ -170,32 +205,22 @@ class Sources:
             ):
                 yield opened
             return
-        from backstay.repository.archive.timeline import State
-        from backstay.resolve.breaks import warn_if_extra, warn_of_breaks, warn_of_deletions
-        from backstay.sources.repository import open_point
+        from backstay.repository.retention.pins import reserved
+        from backstay.resolve.chosen_state import report_state, report_unread
+        from backstay.sources.repository.open import open_state
 
-        location, point, access = found
-        at = chosen_point(point, at)
+        _, point, access = found
         with (
-            opened_repository(
-                location,
-                access,
-                reporter,
-                read_only=True,
-                may_pin=self.may_pin,
-                cache=self.cache_directory(access),
-                accepts_remains=True,
-            ) as repository,
-            ExitStack() as pins,
-            open_point(
-                repository, at=at or "latest", cluster=self.cluster, in_part=self.in_part, pins=pins
-            ) as looked_into,
+            self.chosen_state(source, reporter, at) as chosen,
+            reserved(chosen.repository, chosen.state.point, since=chosen.last_sequence),
+            open_state(chosen.repository, chosen.state, omissions=chosen.omissions) as saved,
         ):
-            if at in ("", "latest"):
-                warn_of_breaks(repository, access, self.cluster, reporter)
-                warn_if_extra(repository, looked_into.point.manifest, access, reporter)
-                warn_of_deletions(repository, State(looked_into.point.manifest), access, reporter)
-            yield looked_into
+            if not (point or at or revision):
+                report_state(chosen, access, reporter, SystemClock().now())
+            if chosen.omissions and not 0 < revision <= saved.revision:
+                report_unread(chosen, reporter)
+                self.on_omission()
+            yield saved
 
 
 def refuse_point(source: str, at: str, cluster: str) -> None:

@@ -25,7 +25,7 @@ from backstay.resolve.store_keys import decrypted
 from backstay.sources.repository.open import open_state
 from backstay.telemetry import Reporter
 from backstay.undelete.copy_search import Copy, copies_of
-from backstay.undelete.object_history import Period, has_gaps
+from backstay.undelete.object_history import Period, has_gaps, report_omissions
 
 Versions = Callable[[Objects], Iterator[KubernetesObject]]
 """The wanted versions in one state and its history. Raises `RESOURCE_UNKNOWN` if that state does not know their type."""
@@ -72,6 +72,7 @@ class KeptObjects:
                 self._problem = f"{copy.source}: {problem.what}"
         if self._unknown_type is not None and not self._knows_type:
             raise self._unknown_type
+        report_omissions(self.period, kube.sources, self._source, self._reporter)
 
     def _in_copy(self, copy: Copy, live: HistoryPart | None) -> Iterator[KubernetesObject]:
         named = find_repository(copy.source, copy.sources.access)

@@ -6,7 +6,7 @@ A week of the archive has thousands of batches. They are read one backup at a ti
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
@@ -122,7 +122,17 @@ def read_object_history(
             continue
         versions = [version._replace(copy=copy.source) for version in other.versions]
         history = ObjectHistory(merged(history.versions, versions), _joined(history.period, other.period))
+    report_omissions(history.period, sources, source, reporter)
     return history
+
+
+def report_omissions(period: Period, sources: Sources, source: str, reporter: Reporter) -> None:
+    """Report the newest saved changes that could not be read, unless the running etcd has supplied them."""
+    if period.until is None and not period.has_gaps:
+        return
+    if period.locked or period.problem or (sources.copies is not None and sources.copies.omissions):
+        with suppress(*DAMAGE):  # the period already names it
+            sources.report_omissions(source, reporter)
 
 
 def merged(own: Sequence[KeptVersion], other: Sequence[KeptVersion]) -> Sequence[KeptVersion]:

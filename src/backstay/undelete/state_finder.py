@@ -129,7 +129,7 @@ class StateFinder:
     def refuse_doubtful(self, chosen: ChosenState) -> None:
         """Raise `SourceUnclear` if nobody can be asked, and a copy that was not read may have a better state."""
         copies = self.kube.sources.copies
-        if copies is None or not copies.doubts or chosen.is_certain:
+        if copies is None or not copies.omissions or chosen.is_certain:
             return
         if self._caller.dry_run or self._caller.choose is not None:  # a person reads the warnings before the question
             return
@@ -139,7 +139,7 @@ class StateFinder:
         name = copies.best.name
         raise errors.SourceUnclear(
             f"the state in {name} may be out of date, so nothing was restored",
-            why="\n".join(copies.doubts),
+            why="\n".join(omission.reason for omission in copies.omissions),
             next_step=f"repeat the command when all copies can be read; or, to accept this state, name {name} as SOURCE",
         )
 

@@ -103,7 +103,7 @@ def get(
             "--as raw prints one value, and --history prints several",
             next_step="remove --history, and choose the version with --revision",
         )
-    with sources.open(source, call.reporting) as opened:
+    with sources.open(source, call.reporting, revision=revision) as opened:
         with call.reporting.waiting("reading"):
             clear = decrypted(opened, encryption_config)
             past = (

@@ -99,7 +99,7 @@ def keys(
             f"--containing cannot be used with {'--count' if count else '--deleted'}",
             next_step="remove one of the two options",
         )
-    with replace(sources, in_part=True).open(source, call.reporting) as opened:
+    with replace(sources, in_part=True).open(source, call.reporting, revision=revision) as opened:
         if count:
             with call.reporting.waiting("counting"):
                 counts = opened.count(chosen, at, sizes=sizes)

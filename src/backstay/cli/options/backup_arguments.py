@@ -13,7 +13,7 @@ import os
 import re
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
@@ -45,7 +45,14 @@ if TYPE_CHECKING:
 IMPLIED_SOURCE = "backstay.implied_source"
 """The key in `click.Context.meta` for the name of the repository that stands for a SOURCE or REPO which was left out."""
 ASKED_STATE = "backstay.asked_state"
-"""The key in `click.Context.meta` for the state that all copies are asked for, unless --at names one."""
+"""The key in `click.Context.meta` for the `AskedState` of a command that reads the best of all copies."""
+
+
+class AskedState(NamedTuple):
+    """The arguments of `Sources.of_all_copies`. A typed --at replaces `at`."""
+
+    at: str
+    accepts_older: bool = True
 
 
 class RepositoryArgument(CompletedArgument):
@@ -100,7 +107,7 @@ class SourceArgument(CompletedArgument):
     """SOURCE. With `before_type`, the next argument may be a Kubernetes type, which shows that SOURCE was left out.
 
     With `before_command`, the words after `--` are a command, and never SOURCE. With `before_text`, a single argument is a text.
-    A command `with_archive` reads more than the latest backup.
+    A command `with_archive` searches the history itself, so it cannot fall back to an older state if a key is missing.
     """
 
     def __init__(
@@ -127,7 +134,7 @@ class SourceArgument(CompletedArgument):
     def _completed(self, ctx: click.Context, words: list[Word]) -> list[Word]:
         arguments, cluster = arguments_of(words), value_of("--cluster", words)
         if arguments and is_latest(arguments[0]) and _names_backup(ctx, words, arguments[:1]):
-            ctx.meta[ASKED_STATE] = arguments[0]
+            ctx.meta[ASKED_STATE] = AskedState(arguments[0], accepts_older=False)
             if not cluster:
                 return words
             # The source is opened without regard to --cluster, which decides where `latest` is.
@@ -141,7 +148,8 @@ class SourceArgument(CompletedArgument):
             return words
         name = ctx.meta[IMPLIED_SOURCE] = name_as_source(_repository(ctx, words, repositories))
         with_archive = self._with_archive or (self._before_text and _has_option("--history", words))
-        ctx.meta[ASKED_STATE] = "" if with_archive else "latest"
+        at = "latest" if _has_option("--missing-in", words) else ""  # SOURCE is the older side of a comparison
+        ctx.meta[ASKED_STATE] = AskedState(at, accepts_older=not with_archive)
         return [name, *words]
 
     def _is_left_out(self, arguments: list[str], words: list[Word]) -> bool:

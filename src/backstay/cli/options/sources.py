@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from backstay.cli import invocation
 from backstay.cli.grammar import Option
 from backstay.cli.options.backup_arguments import ASKED_STATE
 from backstay.cli.options.option_groups import CommandBody, Family, attach
@@ -32,7 +33,8 @@ def source_options(function: CommandBody) -> CommandBody:
         adopt_log_parameter(),
         source_wal_dir_parameter(),
         Option(["--at"], default="", metavar="BACKUP", section=BACKUP,
-               help="In a repository or folder, which backup: latest, a tag, an id, a revision, a time, before-delete:KEY."),
+               help="In a repository or folder, which state: latest (the latest backup), a tag, an ID, a revision, a time, "
+               "before-delete:KEY. Default: the newest saved state."),
         Option(["--cluster"], default="", metavar="NAME", section=BACKUP, help="For a repository: only backups of this cluster."),
         Option(["--cache"], default="", metavar="DIR|none", section=BACKUP,
                help="The directory for cached (still encrypted) objects of remote repositories. Default: ~/.cache/backstay."),
@@ -62,9 +64,12 @@ def _sources(
         source_wal_dir,
         complete=ask_password,
         may_pin=not (dry_run or plan_only),
+        on_omission=invocation.current().note_omission,
     )
     asked = click.get_current_context().meta.get(ASKED_STATE)
-    return sources if asked is None else sources.of_all_copies(at or asked, given_reporting())
+    if asked is None:
+        return sources
+    return sources.of_all_copies(at or asked.at, given_reporting(), accepts_older=asked.accepts_older)
 
 
 def implied_source(sources: Sources, reporting: Reporting, option: str) -> tuple[str, Sources]:
@@ -73,5 +78,5 @@ def implied_source(sources: Sources, reporting: Reporting, option: str) -> tuple
     if not (repositories := configured_repositories(access.config, access.environment)):
         raise click.MissingParameter(ctx=click.get_current_context(), param_hint=repr(option), param_type="option")
     default = name_as_source(repository_of(sources.at, repositories, access, sources.cluster))
-    sources = sources.of_all_copies(sources.at, reporting)
+    sources = sources.of_all_copies(sources.at, reporting, accepts_older=False)
     return sources.in_best_copy(default), sources

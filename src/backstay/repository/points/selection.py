@@ -110,10 +110,27 @@ def _by_age(repository: Repository, points: Sequence[Manifest]) -> Sequence[Mani
     return without_outdated(repository, _of_one_cluster(points))
 
 
-def choose_newest(repository: Repository, points: Sequence[Manifest]) -> Newest:
-    """The newest state of `points` and of the archive after them. Raises as `choose` does."""
+def choose_newest(repository: Repository, points: Sequence[Manifest], *, accepts_older: bool = False) -> Newest:
+    """Return the newest state of `points` and of the archive after them. Raises as `choose` does.
+
+    With `accepts_older`, backups at the end that cannot be decrypted are skipped, and the result has that as its problem.
+    """
     latest = choose_point(repository, points, LATEST)
-    return Timeline(repository, [point for point in points if point.cluster == latest.cluster]).newest()
+    timeline = Timeline(repository, [point for point in points if point.cluster == latest.cluster])
+    return newest_of(timeline, accepts_older=accepts_older)
+
+
+def newest_of(timeline: Timeline, *, accepts_older: bool) -> Newest:
+    """As `choose_newest`, for a caller that already has the timeline of one cluster."""
+    try:
+        return timeline.newest()
+    except errors.KeyUnavailable:
+        current = without_outdated(timeline.repository, timeline.points) if accepts_older else []
+        readable = next((point for point in reversed(current) if not timeline.is_locked(point)), None)
+        if readable is None:
+            raise
+    earlier = Timeline(timeline.repository, timeline.points[: timeline.points.index(readable) + 1])
+    return Newest(earlier.newest().state, key_needed(timeline.repository, current[-1], "read the newest backup"))
 
 
 def choose_point(repository: Repository, points: Sequence[Manifest], wanted: str) -> Manifest:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from contextlib import ExitStack
 
 from backstay.durable.scratch import temporary_directory
 from backstay.repository.archive.moments import open_chosen
@@ -13,38 +12,33 @@ from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.selection import LATEST, choose
 from backstay.repository.repository import Repository
-from backstay.repository.retention.pins import reserved
+from backstay.sources.repository.saved_state import Omission, SavedState
 from backstay.sources.repository.source import RepositorySource
 
 
 def open_point(
-    repository: Repository,
-    *,
-    at: str = LATEST,
-    cluster: str = "",
-    close: Callable[[], None] | None = None,
-    in_part: bool = False,
-    pins: ExitStack | None = None,
+    repository: Repository, *, at: str = LATEST, cluster: str = "", close: Callable[[], None] | None = None
 ) -> RepositorySource:
-    """The point for `at` in an open repository. Raises the errors of `choose` and of reading.
+    """Open the state that `at` names. Raises the errors of `choose` and of reading.
 
-    With `in_part`, the complete id of a listed point opens it despite damage elsewhere in the list, as in a restore.
-    With `pins`, no sweep deletes the point until that stack is closed.
+    The value of a user's --at, which may be missing, goes to `resolve.chosen_state.choose_state` instead.
     """
-    catalogue = read_candidates(repository, at, cluster)
-    if not (in_part and catalogue.is_named(at)):
-        catalogue.require_sound()
-    chosen = choose(repository, catalogue.of_cluster(cluster), at)
-    if pins is not None:
-        pins.enter_context(reserved(repository, chosen.point, since=catalogue.last_of(chosen.point.lineage)))
-    return open_state(repository, chosen, close)
+    points = read_candidates(repository, at, cluster).require_sound().of_cluster(cluster)
+    return open_state(repository, choose(repository, points, at), close)
 
 
-def open_state(repository: Repository, chosen: State, close: Callable[[], None] | None = None) -> RepositorySource:
+def open_state(
+    repository: Repository,
+    chosen: State,
+    close: Callable[[], None] | None = None,
+    *,
+    omissions: tuple[Omission, ...] = (),
+) -> RepositorySource:
     """A backup, a revision in its history, or a moment in the archive. Raises the errors of reading."""
+    reader = open_chosen(repository, chosen)
     return RepositorySource(
-        PointView(open_chosen(repository, chosen)),
-        chosen.revision,
+        PointView(reader),
+        SavedState.of(chosen, reader.facts.revision, omissions),
         location=repository.store.location,
         spill=temporary_directory(),
         entropy=os.urandom,

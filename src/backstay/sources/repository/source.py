@@ -19,6 +19,7 @@ from backstay.repository.points.key_reader import PointView
 from backstay.repository.records import RecordFields, Seek, StoredRecord
 from backstay.repository.repository import Entropy
 from backstay.runtime.closeable import Closing
+from backstay.sources.repository.saved_state import SavedState
 from backstay.sources.selection import Selection
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry
 from backstay.text.values import Revision, after_prefix
@@ -35,23 +36,29 @@ class RepositorySource(Closing):
     def __init__(
         self,
         view: PointView,
-        revision: int | None = None,
+        state: SavedState,
         *,
         location: str,
         spill: Path,
         entropy: Entropy,
         close: Callable[[], None] | None = None,
     ) -> None:
-        view.point.require_revision(revision)
+        view.point.require_revision(None if state.revision == view.revision else state.revision)
+        self.state = state
         self.point = view.point
         self._spill, self._entropy = spill, entropy
         self._view = view
-        self._revision = Revision(revision if revision is not None else view.revision)
+        self._revision = Revision(state.revision)
         self._location = location
         self._close = close
 
     def describe(self) -> str:
-        manifest = self.point.manifest
+        manifest, state = self.point.manifest, self.state
+        if state.is_archived:
+            return (
+                f"{manifest.cluster} as of {state.time:%Y-%m-%d %H:%M:%S}Z at revision {state.revision}, "
+                f"archived after backup {manifest.id}, in {self._location}"
+            )
         at = "" if self._revision == self._view.revision else f" at revision {self._revision}"
         return (
             f"backup {manifest.id} of {manifest.cluster}, {manifest.time:%Y-%m-%d %H:%M:%S}Z{at}, in {self._location}"

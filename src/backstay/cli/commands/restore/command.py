@@ -42,9 +42,10 @@ from backstay.repository.archive.timeline import State
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import store_keys
 from backstay.repository.repository import Repository
+from backstay.resolve.chosen_state import report_unread
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
-from backstay.resolve.restore_job import choose_state, copy_snapshot, restore_state, without_skip_hash_check
+from backstay.resolve.restore_job import state_to_restore, copy_snapshot, restore_state, without_skip_hash_check
 from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import encryption_notice
@@ -165,7 +166,7 @@ def command(
     copies = call.turn_to_best_copy(at or "", cluster)
     with call.progress() as progress, call.opened(accepts_remains=True) as opened:
         cluster = cluster if copies is None else copies.best.cluster
-        choice = choose_state(opened, at, cluster, call.access, call.reporting)
+        choice = state_to_restore(opened, at or "", cluster, call.access, call.reporting, copies)
         point = choice.point
         state = choice.state
         beside = None
@@ -192,19 +193,12 @@ def command(
     if opened.unchecked:
         data = {**data, "unchecked": list(opened.unchecked)}
     call.show(data, lambda: _with_companions(text(), beside, call.reporting))
-    if state.doubt:
-        call.reporting.warn(state.doubt)
-        return ExitStatus.WARNINGS
-    if choice.problem is None or not (target or only_plan):
-        is_doubtful = copies is not None and copies.is_doubtful
-        return ExitStatus.WARNINGS if opened.unchecked or is_doubtful else ExitStatus.OK
-    until = moment(state_time(state) or state.point.time, seconds=True)
-    call.reporting.warn(
-        f"the chosen state is from {until}, and newer changes cannot be restored: {choice.problem}; "
-        f"{advice(ARCHIVE_DAMAGED.remedy)}",
-        code=ARCHIVE_DAMAGED.code,
-    )
-    return ExitStatus.WARNINGS
+    chosen = choice.chosen
+    is_doubtful = bool(opened.unchecked or chosen.elsewhere) or (copies is not None and copies.is_doubtful)
+    if chosen.unread and (target or only_plan or state.doubt):  # the companions are not in the archive
+        report_unread(chosen, call.reporting)
+        is_doubtful = True
+    return ExitStatus.WARNINGS if is_doubtful else ExitStatus.OK
 
 
 def _refuse_repository_options(location: str, *, of_folder: bool, of_repository: bool) -> None:

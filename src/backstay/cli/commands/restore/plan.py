@@ -21,6 +21,7 @@ from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
 from backstay.sources.repository import RepositorySource
+from backstay.sources.repository.saved_state import SavedState
 from backstay.text.plural import counted
 from backstay.text.values import size_text, span_text
 
@@ -37,7 +38,7 @@ class RestorePreview:
         self.duration: Duration = duration(point.manifest, point.facts, read_facts(repository))
         source = RepositorySource(
             PointView(point),
-            state.revision,
+            SavedState.of(state, point.facts.revision),
             location=repository.store.location,
             spill=Path(tempfile.gettempdir()),
             entropy=os.urandom,

@@ -60,7 +60,8 @@ _log = logging.getLogger(__name__)
     "--at",
     default="",
     metavar="BACKUP",
-    help="With --from REPO, which backup: latest, a tag, an id, a revision, a time, before-delete:KEY.",
+    help="With --from REPO, which state: latest, a tag, an ID, a revision, a time, before-delete:KEY. "
+    "Default: the newest saved state.",
 )
 @click.option("--cluster", default="", metavar="NAME", help="With --from REPO: only backups of this cluster.")
 @click.option(

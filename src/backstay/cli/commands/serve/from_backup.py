@@ -18,6 +18,7 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.selection import LATEST, choose
 from backstay.resolve.buckets import local_snapshot
+from backstay.resolve.chosen_state import choose_state, report_state, report_unread
 from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.sources import find_repository, has_several_backups
@@ -72,11 +73,11 @@ class ServedBackup:
         """
         from backstay.resolve.servers import open_backup, open_point_server
 
+        beside_log = Reporting(log_format=LogFormat.JSON, progress=ProgressMode.NEVER)
         found = find_repository(self.source, self.access)
         if found is None:
             source, unpacking = self.source, self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
             if needs_choice(source):
-                beside_log = Reporting(log_format=LogFormat.JSON, progress=ProgressMode.NEVER)
                 source = chosen_snapshot(source, unpacking, beside_log, at=self.at, cluster=self.cluster)
             elif self.at or self.cluster:
                 raise errors.USAGE.error(
@@ -95,9 +96,11 @@ class ServedBackup:
             )
         scratch = access.scratch(self.scratch)
         with opened_repository(location, access, Reporting(quiet=True)) as repository:
-            wanted = at or self.at or LATEST
-            catalogue = read_candidates(repository, wanted, self.cluster).require_sound()
-            chosen = choose(repository, catalogue.of_cluster(self.cluster), wanted)
+            choice = choose_state(repository, at or self.at, self.cluster, access, beside_log, accepts_older=False)
+            if not (at or self.at or self.at_revision):
+                report_state(choice, access, beside_log, SystemClock().now())
+            report_unread(choice, beside_log)
+            chosen = choice.state
             revision = self.at_revision if self.at_revision is not None else chosen.revision
             _log.info("rebuilding a backup", extra=fields(point=chosen.point.id, scratch=str(scratch)))
             if not repository.is_sealed:
@@ -109,7 +112,7 @@ class ServedBackup:
             clock, silent = SystemClock(), SilentProgress()
             with kept_from_deletion(
                 repository, chosen.point, clock=clock, entropy=os.urandom, progress=silent,
-                since=catalogue.last_of(chosen.point.lineage),
+                since=choice.last_sequence,
             ) as progress:  # fmt: skip
                 return open_point_server(
                     settings, open_chosen(repository, chosen), revision, scratch=scratch, progress=progress, keys=keys

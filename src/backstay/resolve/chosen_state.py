@@ -1,0 +1,162 @@
+"""Chooses the state of a repository that a command, the library or the console reads.
+
+Without --at, that is the newest saved state: the latest backup and the archived changes after it. `copy_choice` first picks the
+repository if the user has named none. A command that searches for the state before a deletion names the state that it finds.
+"""
+
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.errors.suggest import advice, fragment
+from backstay.repository.archive.timeline import State
+from backstay.repository.lineage.catalogue import DAMAGE, facts_of
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.candidates import read_candidates
+from backstay.repository.points.selection import LATEST, choose, choose_newest
+from backstay.repository.repository import Repository
+from backstay.resolve.breaks import name_of, warn_if_extra, warn_of_breaks, warn_of_deletions
+from backstay.resolve.repositories import Access
+from backstay.sources.repository.saved_state import Omission, SavedState
+from backstay.telemetry import Reporter
+from backstay.text.escapes import escaped
+from backstay.text.times import moment_text
+
+if TYPE_CHECKING:
+    from backstay.resolve.copy_choice import CopyChoice
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChosenState:
+    """The result of `choose_state`. Open it with `open_state(repository, chosen.state, omissions=chosen.omissions)`."""
+
+    repository: Repository
+    state: State
+    points: tuple[Manifest, ...]
+    """The cluster's backups that were considered, oldest first."""
+    last_sequence: int
+    """The number of the newest manifest that was read in the lineage of the state."""
+    unread: tuple[Omission, ...] = ()
+    """Why this repository may have a newer state. The caller reports these with `report_unread`."""
+    elsewhere: tuple[Omission, ...] = ()
+    """Why another repository may have a newer state. `choose_copy` has already reported these."""
+
+    @property
+    def omissions(self) -> tuple[Omission, ...]:
+        """Every reason why a newer state may exist. If there is one, the command exits with status 3."""
+        return self.unread + self.elsewhere
+
+    @property
+    def saved(self) -> SavedState:
+        """The name, revision and time of the state. Raises `KEY_UNAVAILABLE` if its backup cannot be decrypted."""
+        return SavedState.of(self.state, facts_of(self.repository, self.state.point).revision, self.omissions)
+
+
+def choose_state(
+    repository: Repository,
+    at: str,
+    cluster: str,
+    access: Access,
+    reporter: Reporter,
+    *,
+    copies: CopyChoice | None = None,
+    accepts_older: bool = True,
+    accepts_damage: bool = False,
+) -> ChosenState:
+    """Return the state that `at` selects, or the newest saved state if `at` is empty.
+
+    `copies` is the result of `choose_copy` if the user has named no repository. If the latest backup cannot be decrypted, the
+    result is the newest readable state with `accepts_older`, and `KEY_UNAVAILABLE` is raised without it. With `accepts_damage`,
+    the full ID of a backup selects it even if other manifests are corrupt.
+
+    Warns about history breaks and deletions before the state. Raises the errors of `choose`.
+    """
+    catalogue = read_candidates(repository, at or LATEST, cluster)
+    if accepts_damage and catalogue.damage and catalogue.is_named(at):
+        reporter.warn(
+            f"the repository is damaged: {catalogue.damage[0]}; the command continues, because the backup that you named can "
+            "be verified on its own"
+        )
+    else:
+        catalogue.require_sound()
+    points = tuple(catalogue.of_cluster(cluster))
+    is_default = at in ("", LATEST)
+    if is_default:
+        warn_of_breaks(repository, access, cluster, reporter)
+    if at:
+        state, unread = choose(repository, points, at), list[Omission]()
+    else:
+        state, unread = _newest(repository, points, accepts_older=accepts_older)
+    if state.doubt:
+        unread.append(Omission(state.doubt))
+    if not at and state.window is not None:
+        _warn_of_mass_deletion(repository, state, access, reporter)
+    elif is_default:
+        warn_if_extra(repository, state.point, access, reporter)
+    if is_default:
+        warn_of_deletions(repository, state, access, reporter)
+    return ChosenState(
+        repository=repository,
+        state=state,
+        points=points,
+        last_sequence=catalogue.last_of(state.point.lineage),
+        unread=tuple(unread),
+        elsewhere=copies.omissions if is_default and copies is not None else (),
+    )
+
+
+def report_state(chosen: ChosenState, access: Access, reporter: Reporter, now: datetime) -> None:
+    """Report which state a command reads if the user has not selected one."""
+    state = chosen.saved
+    name = name_of(chosen.repository, access)
+    backup = f"the backup of {moment_text(state.backup_time, now)} UTC"
+    if state.is_archived and state.time is not None:
+        until = moment_text(state.time, now, seconds=True)
+        without = fragment("--at {}", state.backup)
+        text = f"reading {name} as of {until} UTC (revision {state.revision}); `{without}` reads {backup}"
+    else:
+        text = f"reading {backup} in {name} (revision {state.revision})"
+    reporter.note(escaped(text), at=state.at, revision=state.revision, time=f"{state.time:%Y-%m-%dT%H:%M:%S}Z")
+
+
+def report_unread(chosen: ChosenState, reporter: Reporter) -> None:
+    """Warn about the newer changes in the repository that cannot be read."""
+    for omission in chosen.unread:
+        reporter.warn(omission.reason, **({"code": omission.code} if omission.code else {}))
+
+
+def _newest(
+    repository: Repository, points: tuple[Manifest, ...], *, accepts_older: bool
+) -> tuple[State, list[Omission]]:
+    state, problem = choose_newest(repository, points, accepts_older=accepts_older)
+    if problem is None:
+        return state, []
+    from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
+
+    until = f"{state.time or state.since or state.point.time:%Y-%m-%d %H:%M:%S}Z"
+    opening = f"the chosen state is from {until}, and newer changes cannot be read"
+    if problem.kind is errors.KEY_UNAVAILABLE:
+        reason = f"{opening}: {problem.why or problem.what}; to include them, add --identity with a private key"
+        return state, [Omission(reason, code=problem.kind.code)]
+    return state, [Omission(f"{opening}: {problem}; {advice(ARCHIVE_DAMAGED.remedy)}", code=ARCHIVE_DAMAGED.code)]
+
+
+def _warn_of_mass_deletion(repository: Repository, newest: State, access: Access, reporter: Reporter) -> None:
+    """Warn if the archived state has lost many keys since its backup. Corruption is left for the reader to report."""
+    from backstay.history.mass_deletion import revision_before_fall
+    from backstay.resolve.retention_policy import max_key_loss_of
+    from backstay.sources.repository.open import open_state
+    from backstay.text.values import Revision
+
+    backup = newest.point
+    since = Revision(facts_of(repository, backup).revision)
+    revision = None
+    with suppress(*DAMAGE), open_state(repository, newest) as archive:
+        revision = revision_before_fall(archive, since, max_key_loss_of(access, backup.cluster))
+    if revision is not None:
+        before = fragment("--at {}", f"{backup.id}@{revision}")
+        reporter.warn(
+            f"many keys were deleted since the last backup, and this state lacks them; `{before}` is the state before that"
+        )
