@@ -7,17 +7,14 @@ before it. Only a person knows whether a deletion was an accident, so neither ch
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.history.mass_deletion import Life, last_state, revision_before_fall
+from backstay.history.mass_deletion import Life, last_state
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import DAMAGE, facts_of, read_catalogue
 from backstay.repository.points.selection import choose_newest
-from backstay.repository.repository import Repository
-from backstay.resolve.repositories import Access, opened_repository
-from backstay.resolve.retention_policy import max_key_loss_of
+from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
 from backstay.sources import Selection, Source
 from backstay.sources.repository.open import open_state

@@ -150,7 +150,14 @@ def rank(copies: Sequence[SavedCopy], *, accepts_older: bool = False) -> CopyCho
 
 
 def choose_copy(
-    default: Named, access: Access, cluster: str, at: str, reporter: Reporter, cache: Path | None = None, *, accepts_older: bool = False
+    default: Named,
+    access: Access,
+    cluster: str,
+    at: str,
+    reporter: Reporter,
+    cache: Path | None = None,
+    *,
+    accepts_older: bool = False,
 ) -> CopyChoice:
     """The copy with the best state for `at`, which is any value of --at, or empty for the newest state of the archive.
 

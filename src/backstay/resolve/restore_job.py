@@ -13,17 +13,15 @@ from backstay import errors
 from backstay.backups.restore.pin import kept_from_deletion
 from backstay.backups.restore.restore import PointPlan, RestoredPoint, refuse_existing_file, restore
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import OWN, advice, fragment, suggest
-from backstay.formats.times import lacks_offset, read_time
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import without_lost_history
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.reader import PointReader
-from backstay.repository.points.selection import LATEST, choose, choose_newest
+from backstay.repository.points.selection import LATEST
 from backstay.repository.repository import Repository
-from backstay.resolve.breaks import warn_if_extra, warn_of_breaks, warn_of_deletions, warn_of_shared_names
+from backstay.resolve.breaks import warn_of_deletions, warn_of_shared_names
 from backstay.resolve.chosen_state import ChosenState, choose_state
 from backstay.resolve.copy_choice import CopyChoice
 from backstay.resolve.repositories import Access
@@ -73,7 +71,12 @@ def restore_state(
     """Carry out `plan`, and `then` restore the companions. No retention deletes the backup meanwhile."""
     keep_small_blocks()
     with kept_from_deletion(
-        repository, chosen.state.point, clock=clock, entropy=os.urandom, progress=progress, since=chosen.chosen.last_sequence
+        repository,
+        chosen.state.point,
+        clock=clock,
+        entropy=os.urandom,
+        progress=progress,
+        since=chosen.chosen.last_sequence,
     ) as watched:
         restored = restore(chosen.point, plan, disk=LocalDisk(), clock=clock, entropy=os.urandom, progress=watched)
         if plan.directory is not None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -91,6 +92,7 @@ def command(
         )
     at, replaced = Revision(revision), frozenset(map(key_bytes, overwrite))
     selections = [_exactly(key_bytes(key)) for key in keys] + [Selection(key_bytes(text)) for text in prefix]
+    sources = replace(sources, default_at="latest")
     with sources.open(source, call.reporting) as stored, sources.connect(call.reporting) as client:
         opened = decrypted(stored, encryption_config)
         if not revision:

@@ -18,7 +18,6 @@ from backstay.backups.restore.restore import (
     plan_restore,
     refuse_existing_file,
 )
-from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.cli.commands.restore.companions import CompanionsRestore
 from backstay.cli.commands.restore.data_dir import DirectoryOptions, directory_options
 from backstay.cli.options.backup_arguments import implied_repository
@@ -29,15 +28,13 @@ from backstay.cli.output.backups import (
     state_plain,
     state_rows,
     state_summary,
-    state_time,
 )
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.restore import next_steps, report_text, restored_text
 from backstay.cli.output.tables import pairs
-from backstay.cli.output.times import moment
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, advice, suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.repository.archive.timeline import State
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import store_keys
@@ -45,7 +42,7 @@ from backstay.repository.repository import Repository
 from backstay.resolve.chosen_state import report_unread
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
-from backstay.resolve.restore_job import state_to_restore, copy_snapshot, restore_state, without_skip_hash_check
+from backstay.resolve.restore_job import copy_snapshot, restore_state, state_to_restore, without_skip_hash_check
 from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import encryption_notice

@@ -15,8 +15,6 @@ from backstay import errors
 from backstay.backups.restore.pin import kept_from_deletion
 from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
 from backstay.repository.archive.moments import open_chosen
-from backstay.repository.points.candidates import read_candidates
-from backstay.repository.points.selection import LATEST, choose
 from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.chosen_state import choose_state, report_state, report_unread
 from backstay.resolve.folders import chosen_snapshot, needs_choice
