@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -32,6 +33,7 @@ if TYPE_CHECKING:  # most sources are files
     from backstay.sources.repository.saved_state import SavedState
 
 _REVISION_OF_BACKUP = re.compile(r"(?P<backup>(?P<lineage>[0-9a-f]{16})-[0-9]+)@(?P<revision>[0-9]{1,19})")
+_REVISION_OF_ETCD = re.compile(r"live@([1-9][0-9]{0,18})")
 
 
 @contextmanager
@@ -42,6 +44,11 @@ def opened_objects(
 
     Raises the errors of `Sources.open` and of `decrypted`.
     """
+    if revision_of_etcd := live_revision(at):
+        from backstay.resolve.recent_history import sources_of_cluster
+
+        sources, source, at = replace(sources_of_cluster(sources, source), cluster=""), "live", ""
+        settings = replace(settings, at=settings.at or revision_of_etcd)
     now, problem = SystemClock().now(), None
     dated = at if _span(at, now) is not None and not has_several_backups(source, sources.access) else ""
     with ExitStack() as opened:
@@ -72,7 +79,18 @@ def opened_objects(
 
 def names_revision(at: str) -> bool:
     """Whether `at` is a `state_name` with a revision, which may be only in etcd's recent history."""
-    return _REVISION_OF_BACKUP.fullmatch(at) is not None
+    return _REVISION_OF_BACKUP.fullmatch(at) is not None or live_revision(at) is not None
+
+
+def live_state_name(revision: int) -> str:
+    """Return the --at of a revision in the running etcd. If etcd was restored, the backups use that number for other data."""
+    return f"live@{revision}"
+
+
+def live_revision(at: str) -> Revision | None:
+    """Return the revision in a `live_state_name`, or None for any other value of --at."""
+    found = _REVISION_OF_ETCD.fullmatch(at)
+    return None if found is None else Revision(int(found[1]))
 
 
 def is_same_revision(one: str, other: str) -> bool:

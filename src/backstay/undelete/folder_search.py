@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cache, partial
-from itertools import chain
+from itertools import chain, takewhile
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
@@ -99,6 +99,8 @@ class FolderSearch(Closing):
 
     def backups_since(self, loss: Loss) -> int:
         """How many files that are no extra backups were saved since a loss of this search."""
+        if self._recent.is_own(loss.losses):
+            return 0
         file = self._files[loss.losses]
         return file.backups_since + (loss.revision < file.objects.revision and not file.is_extra)
 
@@ -106,7 +108,7 @@ class FolderSearch(Closing):
         """The last state before an accident of this search."""
         first = accident.first
         file = self._files[first.losses]
-        is_file = first.revision == file.objects.revision
+        is_file = first.revision == file.objects.revision and not self._recent.is_own(first.losses)
         return WholeState(
             at="" if is_file and file.next is None else str(first.revision),
             time=None,
@@ -141,7 +143,7 @@ class FolderSearch(Closing):
     def _losses(self, file: _File, stored: Losses, scope: Scope, present: Present) -> Iterator[Loss]:
         later = self._recent.after(stored, scope, partial(Losses.since_end, present=present))
         within = self._recent.within(stored, Revision(max(1, file.objects.source.compact_revision)))
-        for loss in chain(later, within):
+        for loss in chain(later, takewhile(lambda _: not self._recent.is_abandoned(stored), within)):
             self._files[loss.losses] = file
             yield loss
 

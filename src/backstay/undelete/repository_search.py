@@ -45,7 +45,7 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import has_most_keys_back, open_breaks
 from backstay.repository.retention.pins import explaining_sweeps, reserved
 from backstay.resolve.breaks import warn_of_breaks
-from backstay.resolve.point_in_time import state_name
+from backstay.resolve.point_in_time import live_state_name, state_name
 from backstay.resolve.recent_history import COMPACTED, RecentHistory
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
@@ -126,6 +126,8 @@ class StateSearch:
 
     def backups_since(self, loss: Loss) -> int:
         """How many scheduled or manual backups have run since a loss of this search."""
+        if self._recent.is_own(loss.losses):
+            return 0
         own = self._ends[loss.losses].point
         later = list(takewhile(lambda point: point.id != own.id, reversed(self._timeline.points)))
         if loss.revision < self._timeline.facts(own).revision:
@@ -287,7 +289,7 @@ class StateSearch:
         """A state in the history can lie in the middle of a bad change. A backup counts as good."""
         losses, revision = accident.first.losses, accident.first.revision
         end = self._ends[losses]
-        if revision == self._timeline.facts(end.point).revision:
+        if revision == self._timeline.facts(end.point).revision and not self._recent.is_own(losses):
             return None
         start = self._start_of(losses) or revision
 
@@ -300,16 +302,16 @@ class StateSearch:
         if not found:
             return None
         objects = {Reference.to(change.object.identity): change.change for change in reversed(found)}
-        return EarlierChanges(objects=objects, at=self._name(end, found[0].revision))
+        return EarlierChanges(objects=objects, at=self._name_in(losses, found[0].revision))
 
     def state_before(self, accident: Accident) -> WholeState:
         """The last state before an accident of this search."""
         first = accident.first
         end = self._ends[first.losses]
         time = first.time if end.window is not None and first.revision > end.window.start else None
-        is_recent = first.revision != self._timeline.facts(end.point).revision
+        is_recent = first.revision != self._timeline.facts(end.point).revision or self._recent.is_own(first.losses)
         return WholeState(
-            at=self._name(end, first.revision),
+            at=self._name_before(first),
             time=time,
             backup_time=end.point.time,
             accident=str(accident),
@@ -342,10 +344,13 @@ class StateSearch:
         end = self._ends[losses]
         everywhere = (_timed(loss, end.window) for loss in losses.everywhere().after(start))
         deletions = deletions_around(accident, everywhere)
-        return self._recent.lost_objects(deletions, lambda loss: self._name(end, loss.revision)) or LostObjects()
+        return self._recent.lost_objects(deletions, lambda loss: self._name_in(losses, loss.revision)) or LostObjects()
 
     def _name_before(self, loss: Loss) -> str:
-        return self._name(self._ends[loss.losses], loss.revision)
+        return self._name_in(loss.losses, loss.revision)
+
+    def _name_in(self, losses: Losses, revision: int) -> str:
+        return live_state_name(revision) if self._recent.is_own(losses) else self._name(self._ends[losses], revision)
 
     def _name(self, end: State, revision: int | None) -> str:
         return state_name(end.point.id, self._timeline.facts(end.point).revision, revision)
@@ -359,6 +364,8 @@ class StateSearch:
         self, losses: Losses, scope: Scope, present: Present, relevance: Relevance
     ) -> Iterator[Loss | Horizon]:
         yield from self._after_end(losses, scope, partial(Losses.since_end, present=present))
+        if self._recent.is_abandoned(losses):
+            return
         for end, older in self._intervals(losses, scope):
             if self._ends[losses] != end:
                 losses = self._open(end, scope)

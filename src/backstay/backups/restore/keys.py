@@ -1,7 +1,7 @@
 """Restores single keys into a running etcd while its clients go on writing: the work of `backstay restore-keys`.
 
-    steps = plan_keys(source, selections, at, client)                compares each key with the running etcd
-    write_keys(steps, source, selections, at, client)                writes many keys in each transaction
+    steps = plan_keys(values, selections, client)        compares each key with the running etcd
+    write_keys(steps, values, selections, client)        writes many keys in each transaction
 
 Each transaction fails if one of its keys has changed since the plan. Then it is repeated without the keys that changed. So nothing
 newer is overwritten, and a second run writes only what is still missing.
@@ -9,6 +9,7 @@ newer is overwritten, and a second run writes only what is still missing.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from enum import Enum
@@ -29,6 +30,9 @@ _BATCH_BYTES = 512 << 10
 """By default, etcd accepts 128 operations and 1.5 MiB in a request."""
 _KUBERNETES = tuple(f"{prefix}/".encode() for prefix in PREFIXES)
 _PROTOBUF, _ENCRYPTED = b"k8s\x00", b"k8s:enc:"
+
+Values = Callable[[Selection], Iterable[KeyValue]]
+"""Returns the values to restore for a selection, sorted by key."""
 
 
 class KeyAction(Enum):
@@ -54,22 +58,26 @@ class KeyStep:
     size: int
 
 
-def plan_keys(
-    source: Source,
-    selections: Sequence[Selection],
-    at: Revision,
-    client: Client,
-    overwrite: Set[bytes] = frozenset(),
-) -> list[KeyStep]:
-    """One step for each selected key of `source`.
+def exactly(key: bytes) -> Selection:
+    """Select only `key`, not the longer keys that begin with it."""
+    return Selection(key, re.compile(re.escape(key), re.DOTALL))
 
-    Raises `KEY_NOT_FOUND` if a selection has no key, and `KUBERNETES_KEY` if a key belongs to an API server or is encrypted.
-    """
+
+def values_at(source: Source, selections: Sequence[Selection], at: Revision) -> Values:
+    """Return the values of one state. Raises `KEY_NOT_FOUND` if a selection has no key in it."""
+    for selection in selections:
+        _require_keys(source, selection, at)
+    return lambda selection: source.items(selection, at)
+
+
+def plan_keys(
+    values: Values, selections: Sequence[Selection], client: Client, overwrite: Set[bytes] = frozenset()
+) -> list[KeyStep]:
+    """One step for each selected key. Raises `KUBERNETES_KEY` if a key belongs to an API server or is encrypted."""
     steps: dict[bytes, KeyStep] = {}
     living, leases = LiveSource(client), frozenset(client.lease.leases())
     for selection in selections:
-        _require_keys(source, selection, at)
-        for item, there in _pairs(source.items(selection, at), living.items(selection)):
+        for item, there in _pairs(values(selection), living.items(selection)):
             _require_foreign_to_kubernetes(item)
             if there is not None and there.value == item.value:
                 action = KeyAction.KEEP
@@ -86,9 +94,8 @@ def plan_keys(
 
 def write_keys(
     steps: Iterable[KeyStep],
-    source: Source,
+    values: Values,
     selections: Sequence[Selection],
-    at: Revision,
     client: Client,
     report: Callable[[int], None] = lambda size: None,
 ) -> int:
@@ -98,9 +105,7 @@ def write_keys(
     """
     planned = {step.key: step for step in steps if step.action in (KeyAction.CREATE, KeyAction.OVERWRITE)}
     written = 0
-    for batch in _batches(
-        _once(planned, (key_value for selection in selections for key_value in source.items(selection, at)))
-    ):
+    for batch in _batches(_once(planned, (key_value for selection in selections for key_value in values(selection)))):
         written += _put(client, batch, planned)
         report(sum(len(key_value.value) for key_value in batch))
     return written

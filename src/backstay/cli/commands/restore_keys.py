@@ -2,28 +2,32 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from backstay import errors
-from backstay.backups.restore.keys import KeyAction, KeyStep, plan_keys, write_keys
+from backstay.backups.restore.keys import KeyAction, KeyStep, Values, plan_keys, values_at, write_keys
+from backstay.cli.commands.kube.caller import caller_of
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
 from backstay.errors.suggest import advice
-from backstay.resolve.archived_deletions import warn_of_newer_values
+from backstay.etcd.client import Client
+from backstay.resolve.point_in_time import live_revision
 from backstay.resolve.sources import Sources
 from backstay.resolve.store_keys import decrypted
-from backstay.sources import Selection, key_bytes, key_text
-from backstay.sources.live import LiveSource
+from backstay.sources import key_bytes, key_text
+from backstay.sources.open import LIVE
 from backstay.text.plural import counted
 from backstay.text.values import Revision, size_text
+from backstay.undelete.key_choice import KeyChoice, has_choice
+from backstay.undelete.key_search import WantedKeys
 
 _MOST_NAMED = 10
 _REASONS = {
@@ -35,7 +39,7 @@ _REASONS = {
 
 @own_command(
     examples="""
-    backstay restore-keys backup.db --prefix /shop/prices/ --dry-run
+    backstay restore-keys --prefix /shop/prices/ --dry-run
     backstay restore-keys backup.db /shop/config /shop/limits
     backstay restore-keys live --revision 81234 --prefix /shop/
     backstay restore-keys /mnt/backups@monday /shop/config --overwrite /shop/config
@@ -80,6 +84,10 @@ def command(
 ) -> None:
     """Restore deleted keys from SOURCE into a running etcd. --endpoints and the other connection options choose that etcd.
 
+    Unless SOURCE is a file or --at selects a state, each missing key gets its last value from etcd's own history, the archive
+    or the backups. For a prefix, the command uses the state before the deletion of the keys that are now missing. If there are
+    several such deletions, or with --overwrite, it asks; --yes then stops and prints the --at of each state.
+
     An existing key that differs from the backup is not changed, and the exit status is 3; to replace such a key, name it with
     --overwrite. A key that somebody writes in the meantime is never overwritten. Keys of Kubernetes are refused.
 
@@ -90,16 +98,17 @@ def command(
             "no keys to restore were specified",
             next_step="add the names of keys, or --prefix PREFIX for all keys that begin with PREFIX",
         )
-    at, replaced = Revision(revision), frozenset(map(key_bytes, overwrite))
-    selections = [_exactly(key_bytes(key)) for key in keys] + [Selection(key_bytes(text)) for text in prefix]
-    sources = replace(sources, default_at="latest")
-    with sources.open(source, call.reporting) as stored, sources.connect(call.reporting) as client:
-        opened = decrypted(stored, encryption_config)
-        if not revision:
-            warn_of_newer_values(sources, source, selections, LiveSource(client), call.reporting)
+    wanted = WantedKeys(
+        names=tuple(map(key_bytes, keys)),
+        prefixes=tuple(map(key_bytes, prefix)),
+        overwrite=frozenset(map(key_bytes, overwrite)),
+    )
+    selections = wanted.selections
+    with ExitStack() as opened:
+        values, origin, client = _values(call, sources, source, wanted, Revision(revision), encryption_config, opened)
         with call.reporting.waiting("comparing with the running etcd"):
-            steps = plan_keys(opened, selections, at, client, replaced)
-        where = f"{source}, revision {at or opened.revision}  ->  {', '.join(map(str, client.options.endpoints))}"
+            steps = plan_keys(values, selections, client, wanted.overwrite)
+        where = f"{origin}  ->  {', '.join(map(str, client.options.endpoints))}"
         if call.dry_run:
             call.show(_plain(steps), lambda: f"{printable(where)}\n\n{_text(steps)}")
             return
@@ -110,7 +119,7 @@ def command(
             call.confirm(f"Write {counted(len(writing), 'key')}?")
             with call.progress() as progress:
                 progress.begin("restoring", sum(step.size for step in writing))
-                written = write_keys(steps, opened, selections, at, client, progress.advance)
+                written = write_keys(steps, values, selections, client, progress.advance)
         call.show(_plain(steps), lambda: _result(steps, written))
     conflicts = [key_text(step.key) for step in steps if step.action is KeyAction.CONFLICT]
     if conflicts:
@@ -124,7 +133,7 @@ def command(
             next_step="to replace the value in the running etcd, repeat the command with --overwrite KEY for "
             "each of these keys",
         )
-    named = {*map(key_bytes, keys), *replaced}
+    named = {*wanted.names, *wanted.overwrite}
     if left := [key_text(step.key) for step in steps if step.action is KeyAction.LEAVE and step.key in named]:
         raise errors.RESTORE_REFUSED.error(
             f"{counted(len(left), 'key was', 'keys were')} not restored, because the etcd lease of each has expired or was "
@@ -132,14 +141,30 @@ def command(
             why="not restored: " + ", ".join(left[:_MOST_NAMED]),
             next_step=advice(
                 "the program that held the lease normally writes such a key again. To see the old value, run "
-                "`backstay get SOURCE KEY`, and add any --at or --revision that you gave here"
+                "`backstay get SOURCE KEY --history`, and add any --at or --revision that you gave here"
             ),
         )
 
 
-def _exactly(key: bytes) -> Selection:
-    """Selects only `key`, not the longer keys that begin with it."""
-    return Selection(key, re.compile(re.escape(key), re.DOTALL))
+def _values(
+    call: Call,
+    sources: Sources,
+    source: str,
+    wanted: WantedKeys,
+    revision: Revision,
+    store_keys: Sequence[Path],
+    opened: ExitStack,
+) -> tuple[Values, str, Client]:
+    """Return the values to restore, a description of their origin, and a client of the running etcd."""
+    if not revision and has_choice(source, sources):
+        client = opened.enter_context(sources.connect(call.reporting))
+        chosen = KeyChoice(caller_of(call), sources, source, client, wanted, store_keys).choose()
+        return chosen.selected, chosen.origin, client
+    if revision_of_etcd := live_revision(sources.at):
+        sources, source, revision = replace(sources, at="", cluster=""), LIVE, revision or revision_of_etcd
+    stored = decrypted(opened.enter_context(sources.open(source, call.reporting, revision=revision)), store_keys)
+    client = opened.enter_context(sources.connect(call.reporting))
+    return values_at(stored, wanted.selections, revision), f"{source}, revision {revision or stored.revision}", client
 
 
 def _plain(steps: Sequence[KeyStep]) -> dict[str, Plain]:
