@@ -26,6 +26,8 @@ from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.point_in_time import state_of_opened
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import NO_CACHE, Sources
+from backstay.resolve.time_zones import require_zone
+from backstay.runtime.clock import SystemClock
 from backstay.runtime.closeable import Closing
 from backstay.sources import Selection, key_bytes, key_text
 from backstay.telemetry import SilentReporter
@@ -203,6 +205,11 @@ def open_source(
 
     Raises `SOURCE_NOT_FOUND` and similar errors (`backstay.errors.BackstayError`, with `kind.code`).
     """
+    now = SystemClock().now()
+    require_zone(str(at), now, lambda time: f"at={time!r}")
+    if "@" in str(source) and not os.path.lexists(source):
+        before, _, time = str(source).rpartition("@")
+        require_zone(time, now, lambda zoned: repr(f"{before}@{zoned}"))
     decryption = None
     if encryption_config is not None:
         decryption = decryption_of(Path(encryption_config), Path(kms_keys) if kms_keys is not None else None)

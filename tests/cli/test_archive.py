@@ -98,8 +98,8 @@ def test_status_warns_of_an_archive_whose_last_second_lies_in_the_future(cli: Ar
 
 
 @pytest.mark.usefixtures("berlin")
-def test_a_restore_tells_a_host_in_another_time_zone_how_it_read_a_time(cli: ArchiveCli, tmp_path: Path) -> None:
+def test_a_restore_on_a_host_in_another_time_zone_needs_the_zone(cli: ArchiveCli, tmp_path: Path) -> None:
     at = f"{cli.place.now:%Y-%m-%d %H:%M}"
-    _, text = cli("restore", "--to", str(tmp_path / "one.db"), "--at", at)
-    assert f"--at '{at}+0100'" in text
-    assert "+0100" not in cli("restore", "--to", str(tmp_path / "two.db"), "--at", f"{at}Z")[1]
+    status, text = cli("restore", "--to", str(tmp_path / "one.db"), "--at", at)
+    assert status == 2 and f"--at '{at}+01:00'" in text and not (tmp_path / "one.db").exists()
+    assert cli("restore", "--to", str(tmp_path / "two.db"), "--at", f"{at}Z")[0] == 0

@@ -6,7 +6,6 @@ import re
 import textwrap
 import time
 from collections.abc import Iterator
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -16,7 +15,6 @@ from backstay import errors
 from backstay.cli.app import run
 from backstay.cli.error_handler import wants_json
 from backstay.cli.hints import remarks
-from backstay.cli.options.time_zone import utc_remark
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 
@@ -242,16 +240,3 @@ def test_a_host_that_lost_its_state_gets_a_new_key_by_the_printed_command(user: 
         in user.type("admit", "near", "--root-key", "kit.txt")[1]
     )
     user.type("backup", "near", "--from", "backup.db", "--cluster", "shop")
-
-
-def test_a_time_of_day_without_a_zone_is_reported_as_utc(monkeypatch: pytest.MonkeyPatch) -> None:
-    now = datetime(2026, 12, 24, 12, tzinfo=UTC)
-    monkeypatch.setenv("TZ", "Europe/Berlin")
-    time.tzset()
-    try:
-        assert "2026-12-24T13:00+01:00" in utc_remark("yesterday 10:00", now)
-        for text in ("latest", "2026-12-24", "2026-12-24T10:00Z", "2026-12-24 10:00 +0100", "2026-12-24T10:00:07+01"):
-            assert not utc_remark(text, now), text
-    finally:
-        monkeypatch.undo()
-        time.tzset()

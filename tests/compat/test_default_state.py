@@ -11,10 +11,9 @@ import re
 import shlex
 import sys
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import NamedTuple
 
-import click
 import pytest
 
 from backstay import errors, open_source
@@ -22,6 +21,7 @@ from backstay.cli.app import build_root
 from backstay.testing import Etcd
 from tests.compat import test_one_timeline
 from tests.compat.test_one_timeline import Story
+from tests.support.commands.command_parser import commands_with_at
 from tests.support.kubernetes.small_cluster import made
 
 etcd = test_one_timeline.etcd
@@ -222,17 +222,6 @@ def test_a_corrupt_archive_batch_is_reported(day: Story) -> None:
         last.chmod(0o600)
         last.write_bytes(last.read_bytes()[:-40])
     check(day, lambda reader: ("noon", 3) if reader.state == NEWEST else ("night", 0), [], "cannot be read")
-
-
-def commands_with_at(command: click.Command, path: str = "") -> Iterator[str]:
-    if isinstance(command, click.Group):
-        context = click.Context(command)
-        for name in command.list_commands(context):
-            below = command.get_command(context, name)
-            assert below is not None
-            yield from commands_with_at(below, f"{path} {name}".strip())
-    if any("--at" in option.opts for option in command.params):
-        yield path
 
 
 def test_every_command_that_selects_a_state_is_in_the_table_or_manages_backups() -> None:

@@ -228,7 +228,7 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
         store.delete(name)
         found.append(
             STORE_LOCK_FORGOTTEN.at(
-                store.location, f"`{name}` was locked until {until:%H:%M:%S}, but the storage deleted it earlier"
+                store.location, f"`{name}` was locked until {until:%H:%M:%S} UTC, but the storage deleted it earlier"
             )
         )
         store.put(name, b"again", create_only=False)

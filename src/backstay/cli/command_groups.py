@@ -10,6 +10,7 @@ from __future__ import annotations
 import copy
 import importlib
 import inspect
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import takewhile
 from typing import Any
@@ -77,6 +78,9 @@ def help_all_option(*, hidden: bool) -> click.Option:
 
 _HELP_ALL = help_all_option(hidden=True)
 
+_MAY_BE_TIME = re.compile(r"\d(?::| ?[AaPp][Mm]|[Tt ]\d)")
+"""A quick filter, so that most commands do not import the parser of times."""
+
 _KILLED_BEFORE_ETCD = (
     *("run", "archive", "backup", "snapshot", "import", "copy", "retention", "repair", "estimate"),
     *("drill", "verify", "check", "restore", "restore-keys", "kube", "console", "keys", "get", "hashkv"),
@@ -127,13 +131,18 @@ class Command(click.Command):
 
     def invoke(self, ctx: click.Context) -> Any:
         _start_log(ctx)
-        for warning in overridden(ctx.meta.get(_TYPED_WORDS, ())):  # also with --quiet: a script may lose a cluster so
+        words = ctx.meta.get(_TYPED_WORDS, ())
+        for warning in overridden(words):  # also with --quiet: a script may lose a cluster so
             Reporting(log_format=LogFormat.JSON if _wants_json(ctx) else LogFormat.TEXT).warn(warning)
         if ctx.params.get("identity") or ctx.params.get("root_key"):
             from backstay.cli.key_question import ask_for_standard_input
 
             ask_for_standard_input(ctx.params)
         with keeping_options(ctx):
+            if any(_MAY_BE_TIME.search(str(word)) for word in words):
+                from backstay.cli.options.time_zone import require_zones
+
+                require_zones(ctx, words, self.writes)
             return self._run(ctx)
 
     def _run(self, ctx: click.Context) -> Any:

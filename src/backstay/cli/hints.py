@@ -16,7 +16,7 @@ from backstay import errors
 from backstay.cli.grammar import TypedOption, Word, arguments_of, value_of
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import given_flags
-from backstay.errors.suggest import Command, fragment
+from backstay.errors.suggest import Command, advice, fragment
 from backstay.runtime import file_status
 
 _COMMANDS = {
@@ -326,6 +326,15 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
 
 def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Sequence[Word]) -> None:
     """Add a hint if a SOURCE that was not found is a misspelled repository, or the type that users of kubectl write first."""
+    if problem.kind is errors.RESOURCE_UNKNOWN:
+        from backstay.cli.options.backup_arguments import GUESSED_TYPE
+
+        if word := ctx.meta.get(GUESSED_TYPE):
+            problem.next_step = advice(
+                "{}\n`{}` was taken for a type, because no file and no repository has that name",
+                problem.next_step,
+                word,
+            )
     if problem.kind is not errors.SOURCE_NOT_FOUND or not re.fullmatch(r"[a-z][\w-]*", problem.where):
         return
     from backstay.cli.options.backup_arguments import is_type

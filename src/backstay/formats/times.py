@@ -9,14 +9,15 @@
     2026-10-01 19:00:00 +0200 CEST        Go's logs: the offset counts, not the name
     Thu, 01 Oct 2026 19:00:00 +0200       `date -R`, mail and HTTP
 
-A time without an offset is in UTC.
+A time without an offset is in UTC. `resolve/time_zones.py` rejects such a time on a host in another zone.
 
 `read_relative` parses relative times:
 
     now, 2h, 3 days ago, an hour ago
     yesterday, friday                     the whole day; `last friday` if today is a Friday
     yesterday 07:05, friday at 6 pm       that moment, or the backup of that minute
-    18:00, 18:00:06 UTC                   the last time that a clock showed it
+    18:00, 18:00:06 UTC                   that moment of today, which must have passed
+    18:00+02:00, yesterday 6 pm -0500     the same in another zone, which also determines the day
     29 Dec, 29 Dec 02:00 UTC              as the commands print it: that day or minute, in the last year that had it
     before 2026-10-01, before friday      the moment before this day
 """
@@ -31,10 +32,11 @@ from backstay.formats.date_formats import with_24_hours, with_iso_date
 
 _DAYS = {"today": 0, "yesterday": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_CLOCK = re.compile(r"(?:at )?(\d{1,2}):(\d\d)(?::(\d\d))?(?: utc|z)?")
-_WITHOUT_YEAR = re.compile(r"(\d\d? [a-z]{3,9})((?: \d\d?:\d\d(?::\d\d)?(?: utc)?)?)")
+_CLOCK = re.compile(r"(?:at )?(\d{1,2}):(\d\d)(?::(\d\d))?")
+_WITHOUT_YEAR = re.compile(r"(\d\d? [a-z]{3,9})((?: \d\d?:\d\d(?::\d\d)?)?)")
 _SAME = re.compile(r"(?:as of|at|on|from) ")
 """Words before a time that do not change its meaning."""
+_BEFORE_CLOCK = re.compile(r"^\D*")
 _INSTANT = timedelta(microseconds=1)
 _ISO = re.compile(
     r"(\d{4}-\d\d-\d\d)"
@@ -42,6 +44,17 @@ _ISO = re.compile(
     r"(?: ?(?:([Zz]|UTC|GMT)|([+-])(\d\d):?(\d\d)?)(?: [A-Z]{3,5})?)?)?[Zz]?"
 )
 _MAIL = re.compile(r"(?:[A-Z][a-z]{2}, )?\d{1,2} [A-Z][a-z]{2} \d{4} \d\d:\d\d(?::\d\d)? (?:[+-]\d{4}|GMT|UTC)")
+_TIME_OF_DAY = re.compile(r"\d:\d\d|\d ?[ap]m\b|\d{4}[-/]\d\d[-/]\d\d[T ]\d\d", re.IGNORECASE)
+_ZONE = re.compile(r"utc|gmt|z$|[+-]\d\d", re.IGNORECASE)
+_ENDS_WITH_ZONE = re.compile(r"(.+?) ?(?:z|utc|gmt|([+-])(\d\d):?(\d\d)?)", re.IGNORECASE)
+
+
+class NotYetToday(ValueError):
+    """A time of day without a date that is still in the future. `clock` is that time as it was typed, with its zone."""
+
+    def __init__(self, clock: str) -> None:
+        super().__init__(f"that time has not come yet today; for the day before, write `yesterday {clock}`")
+        self.clock = clock
 
 
 class Span(NamedTuple):
@@ -75,7 +88,9 @@ def read_time(text: str) -> Span | None:
         return Span(parsedate_to_datetime(text).astimezone(UTC), timedelta(seconds=1 if has_seconds else 60))
     found = _ISO.fullmatch(with_iso_date(text))
     if found is None:
-        return None
+        plain, offset = _without_zone(text)
+        span = None if plain == text else read_time(plain)
+        return None if span is None else span._replace(begin=span.begin - offset)
     day, hour, minute, second, fraction, _, sign, hours, minutes = found.groups()
     begin = datetime.fromisoformat(f"{day}T{hour or '00'}{minute or ':00'}{second or ''}")
     begin = begin.replace(microsecond=int((fraction or "0")[:6].ljust(6, "0")), tzinfo=_zone(sign, hours, minutes))
@@ -91,17 +106,31 @@ def read_time(text: str) -> Span | None:
         raise ValueError("the year must be from 1 to 9999") from problem
 
 
-def lacks_offset(text: str) -> bool:
-    """Whether `text` is a time of day without an offset, so that somebody may have meant another time zone."""
-    try:
-        found = _ISO.fullmatch(with_iso_date(text)) if read_time(text) is not None else None
-    except ValueError:  # a time that does not exist
-        return False
-    return found is not None and bool(found[2]) and not (found[6] or found[7] or text.endswith(("Z", "z")))
+def lacks_zone(text: str) -> bool:
+    """Check whether `text` has a time of day but no time zone. It need not be a valid time."""
+    clock = _TIME_OF_DAY.search(text)
+    return clock is not None and not _ZONE.search(text[clock.end() :].rstrip())
+
+
+def _without_zone(text: str) -> tuple[str, timedelta]:
+    """Split the zone from the end of a time of day. Any other text is returned unchanged, with no offset."""
+    found = _ENDS_WITH_ZONE.fullmatch(text.strip())
+    if found is None or not lacks_zone(found[1]):
+        return text, timedelta()
+    return found[1], _zone(*found.groups()[1:]).utcoffset(None) or timedelta()
 
 
 def read_relative(text: str, now: datetime) -> Span | None:
     """The day or the moment that `text` means at the time `now`; None for other text. Raises `ValueError`."""
+    plain, offset = _without_zone(text)
+    try:
+        span = _read_relative(plain, now + offset)
+    except NotYetToday:
+        raise NotYetToday(_BEFORE_CLOCK.sub("", text.strip())) from None
+    return None if span is None else span._replace(begin=span.begin - offset)
+
+
+def _read_relative(text: str, now: datetime) -> Span | None:
     plain = with_24_hours(" ".join(text.lower().split()))
     if plain.startswith("before "):
         rest = plain.removeprefix("before ")
@@ -113,7 +142,9 @@ def read_relative(text: str, now: datetime) -> Span | None:
         return Span(now, timedelta(0))
     if clock := _CLOCK.fullmatch(plain):
         today = _at_clock(_midnight(now), clock)
-        return today if today.begin <= now else _at_clock(_midnight(now) - timedelta(days=1), clock)
+        if today.begin > now:
+            raise NotYetToday(plain)
+        return today
     if (date := _WITHOUT_YEAR.fullmatch(plain)) and (span := read_time(f"{date[1]} {now.year}{date[2]}")):
         return span if span.begin.date() <= now.date() else read_time(f"{date[1]} {now.year - 1}{date[2]}")
     word, _, rest = plain.removeprefix("last ").partition(" ")

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from backstay import errors
 from backstay.backups.restore.pin import kept_from_deletion
-from backstay.backups.restore.restore import PointPlan, RestoredPoint, refuse_existing_file, restore
+from backstay.backups.restore.restore import DataDirOptions, PointPlan, RestoredPoint, refuse_existing_file, restore
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import OWN, advice, suggest
+from backstay.errors.suggest import OWN, advice, fragment, suggest
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
-from backstay.repository.lineage.catalogue import without_lost_history
+from backstay.repository.lineage.catalogue import DAMAGE, readable_facts, without_lost_history
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import LATEST
@@ -28,6 +28,7 @@ from backstay.resolve.repositories import Access
 from backstay.runtime.clock import Clock
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.restore.plan import DEFAULT_BUMP, bump_after
 from backstay.telemetry import Progress, Reporter
 
 if TYPE_CHECKING:
@@ -57,6 +58,40 @@ def state_to_restore(
         warn_of_deletions(repository, state, access, reporter)
     shown = state._replace(point=without_lost_history(repository, state.point))
     return StateToRestore(chosen, shown, open_chosen(repository, state), state.point if at else chosen.points[-1])
+
+
+def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDirOptions:
+    """Return `options` with a revision bump, unless the user has decided about it. `source` is None for a snapshot file.
+
+    Without a bump, a watch from before the restore receives neither the later changes nor an error. Raises `USAGE` if members that
+    are restored separately might get different revisions.
+    """
+    if options.changes.bump is not None or options.changes.keep_revision:
+        return options
+    bump = DEFAULT_BUMP
+    if source is not None:
+        bump = bump_after(_highest_known_revision(source.chosen), source.state.revision or source.point.facts.revision)
+    if bump != DEFAULT_BUMP and len(options.cluster.members) > len(options.targets):
+        raise errors.USAGE.error(
+            "the revision was bumped after this backup, so you must specify the bump for members that are restored separately",
+            why="every member must get the same revision, and another host may know of other backups",
+            next_step=f"add `{fragment('--bump-revision {}', bump)}` on every member, or restore them at once with --all-members",
+        )
+    return replace(options, changes=replace(options.changes, bump=bump))
+
+
+def _highest_known_revision(chosen: ChosenState) -> int:
+    """Return the highest revision of any backup of the cluster. The audit record has it for backups that cannot be decrypted."""
+    from backstay.repository.record.segments import read_record
+
+    repository, cluster = chosen.repository, chosen.state.point.cluster
+    last = {(point.lineage, point.writer): point for point in chosen.points if point.cluster == cluster}
+    revisions = [entry.revision or 0 for entry in read_record(repository, cluster).entries]
+    for point in last.values():
+        with contextlib.suppress(*DAMAGE):  # another backup's corruption must not prevent this restore
+            facts = readable_facts(repository, point)
+            revisions.append(0 if facts is None else facts.revision)
+    return max(revisions, default=0)
 
 
 def restore_state(

@@ -40,3 +40,15 @@ def parse(root: LazyGroup, words: list[str], **environment: str) -> click.Contex
 def parse_example(words: list[str]) -> click.Context:
     """Parse a line of the help or the manual, as on a host with a backstay.toml."""
     return parse(build_root(), words, BACKSTAY_CONFIG=str(Path(__file__).parents[2] / "data/one_repository.toml"))
+
+
+def commands_with_at(command: click.Command, path: str = "") -> Iterator[str]:
+    """Yield the name of every command that has the option --at."""
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            below = command.get_command(context, name)
+            assert below is not None
+            yield from commands_with_at(below, f"{path} {name}".strip())
+    if any("--at" in option.opts for option in command.params):
+        yield path

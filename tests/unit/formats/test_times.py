@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from backstay.formats.times import Span, lacks_offset, read_relative, read_time
+from backstay.formats.times import NotYetToday, Span, lacks_zone, read_relative, read_time
 
 MOMENT = datetime(2026, 10, 1, 17, tzinfo=UTC)
 SECOND = timedelta(seconds=1)
@@ -72,7 +72,16 @@ def test_an_ambiguous_time_is_refused_with_the_right_spelling(text: str, spellin
     [
         ("now", "2026-10-01T17:00"),
         ("an hour ago", "2026-10-01T16:00"),
-        ("6 pm", "2026-09-30T18:00"),
+        ("4 pm", "2026-10-01T16:00"),
+        ("18:30+02:00", "2026-10-01T16:30"),
+        ("16:30:05Z", "2026-10-01T16:30"),
+        ("0:30 +0800", "2026-10-01T16:30"),
+        ("yesterday 6 pm -05:00", "2026-09-30T23:00"),
+        ("yesterday 23:00+08:00", "2026-10-01T15:00"),
+        ("before 18:30+02:00", "2026-10-01T16:30"),
+        ("before 2026-10-01 18:30+02:00", "2026-10-01T16:29"),
+        ("29 Sep 02:00+01:00", "2026-09-29T01:00"),
+        ("29 Sep 02:00 UTC", "2026-09-29T02:00"),
         ("16:30", "2026-10-01T16:30"),
         ("last thursday", "2026-09-24T00:00"),
         ("wed", "2026-09-30T00:00"),
@@ -95,16 +104,32 @@ def test_the_weekday_of_today_is_refused_because_it_can_be_a_week_ago() -> None:
         read_relative("thursday", MOMENT)
 
 
+@pytest.mark.parametrize("text", ["6 pm", "17:01", "before 17:01", "16:30-01:00"])
+def test_a_time_that_has_not_come_yet_today_is_not_taken_for_yesterday(text: str) -> None:
+    with pytest.raises(NotYetToday, match=f"write `yesterday {text.removeprefix('before ')}`"):
+        read_relative(text, MOMENT)
+
+
 def test_only_a_time_of_day_without_an_offset_may_be_meant_in_another_zone() -> None:
-    for text in ("2026-10-01T17", "2026-10-01 17:00", "01.10.2026 17:00:05"):
-        assert lacks_offset(text)
+    for text in (
+        "2026-10-01T17",
+        "2026-10-01 17:00",
+        "01.10.2026 17:00:05",
+        "Thu Oct 1 17:00:00 2026",
+        "1 Oct 2026 5pm",
+    ):
+        plain, zoned = read_time(text), read_time(f"{text}+02:00")
+        assert lacks_zone(text) and not lacks_zone(f"{text}+02:00")
+        assert plain is not None and zoned == plain._replace(begin=plain.begin - timedelta(hours=2))
     for text in (
         "2026-10-01",
         "2026-10-01T17:00Z",
         "2026-10-01 17:00 UTC",
         "2026-10-01 17:00+02",
-        "2026-13-01 17:00",
+        "2026-10-01 19:00:00 +0200 CEST",
+        "Thu Oct 1 17:00:00 UTC 2026",
         "01/10/2026",
         "yesterday",
+        "2h",
     ):
-        assert not lacks_offset(text)
+        assert not lacks_zone(text)

@@ -332,7 +332,7 @@ class OtherImports:
                     self._times |= {manifest.time} if is_authorized(self._repository, manifest) else set()
         if time in self._times:
             raise errors.IMPORT_OVERTAKEN.error(
-                f"another import, which runs at the same time, has already stored the backup of {time:%Y-%m-%d %H:%M:%S}",
+                f"another import, which runs at the same time, has already stored the backup of {time:%Y-%m-%d %H:%M:%S}Z",
                 where=self._repository.store.location,
             )
 

@@ -208,7 +208,8 @@ def notice(
     writer = repository.trust.writer(last.writer)
     return (
         f"{len(marked)} of {total} backups are marked for deletion, or listed as deleted although they still exist; "
-        f"the last such change is {last.id}, by {writer.label if writer is not None else last.writer} at {last.time:%Y-%m-%d %H:%M}"
+        f"the last such change is {last.id}, by {writer.label if writer is not None else last.writer} "
+        f"at {last.time:%Y-%m-%d %H:%M}Z"
     )
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -46,6 +46,11 @@ IMPLIED_SOURCE = "backstay.implied_source"
 """The key in `click.Context.meta` for the name of the repository that stands for a SOURCE or REPO which was left out."""
 ASKED_STATE = "backstay.asked_state"
 """The key in `click.Context.meta` for the `AskedState` of a command that reads the best of all copies."""
+GUESSED_TYPE = "backstay.guessed_type"
+"""The key in `click.Context.meta` for a first argument that was taken for a custom type, although it may be a misspelled SOURCE."""
+_TYPE = r"[A-Za-z][A-Za-z0-9]*(?:\.[a-z0-9][a-z0-9-]*)*"
+_CUSTOM_TYPE = re.compile(rf"(?P<types>{_TYPE}(?:,{_TYPE})*)(?P<name>/[^/@]+)?")
+_FILE_SUFFIX = re.compile(r"\.(?:db|snap|snapshot|etcd|bak|backup|age|gz|tgz|zst|xz|bz2|zip|tar)$")
 
 
 class AskedState(NamedTuple):
@@ -141,7 +146,7 @@ class SourceArgument(CompletedArgument):
             named = repository_of(arguments[0], _repositories(ctx, words), _access(ctx, words), cluster)
             place = words.index(arguments[0])
             return [*words[:place], f"{name_as_source(named)}@{arguments[0]}", *words[place + 1 :]]
-        if arguments and not self._is_left_out(arguments, words):
+        if arguments and not self._is_left_out(ctx, arguments, words):
             return words
         repositories = _repositories(ctx, words)
         if not repositories or any(named.entry.name in arguments[:1] for named in repositories):
@@ -152,13 +157,15 @@ class SourceArgument(CompletedArgument):
         ctx.meta[ASKED_STATE] = AskedState(at, accepts_older=not with_archive)
         return [name, *words]
 
-    def _is_left_out(self, arguments: list[str], words: list[Word]) -> bool:
+    def _is_left_out(self, ctx: click.Context, arguments: list[str], words: list[Word]) -> bool:
         """Whether the first of `arguments` cannot be SOURCE, unless backstay.toml has a repository of that name."""
         if os.path.lexists(arguments[0]):
             return False
         has_condition = any(value_of(option, words) for option in ("--label", "--field", "--jsonpath"))
         is_text = self._before_text and len(arguments) == 1 and not has_condition
-        return is_text or (self._before_type and is_type(arguments[0]))
+        if is_text or not self._before_type:
+            return is_text
+        return is_type(arguments[0]) or begins_with_custom_type(ctx, arguments, lambda: _configured_names(ctx, words))
 
 
 def implied_repository() -> str:
@@ -204,6 +211,31 @@ def is_type(word: str) -> bool:
     from backstay.kube.resources import Resources
 
     return found[0] == "all" or Resources().find(found[0]) is not None
+
+
+def begins_with_custom_type(
+    ctx: click.Context, arguments: Sequence[str], places: Callable[[], Collection[str]]
+) -> bool:
+    """Check whether the first argument can only be a custom type or TYPE/NAME. `places` returns the names in backstay.toml.
+
+    The types of a source are unknown until it is opened, so this rules out everything that looks like a source instead.
+    """
+    word = arguments[0]
+    found = _CUSTOM_TYPE.fullmatch(word)
+    if found is None or word == "live" or is_backup_name(word) or os.path.lexists(word):
+        return False
+    if _FILE_SUFFIX.search(word) or (found["name"] and os.path.isdir(found["types"])):
+        return False
+    if not found["name"] and any(map(is_type, arguments[1:2])):  # as in `kube get nas pods`
+        return False
+    if not (names := places()) or word in names:
+        return False
+    from backstay.config.problems import nearest
+
+    if not found["name"] and nearest(word, [*names, "live"]):
+        return False
+    ctx.meta[GUESSED_TYPE] = word
+    return True
 
 
 def _access(ctx: click.Context, words: list[Word]) -> Access:

@@ -72,11 +72,11 @@ def _sources(
     return sources.of_all_copies(at or asked.at, given_reporting(), accepts_older=asked.accepts_older)
 
 
-def implied_source(sources: Sources, reporting: Reporting, option: str) -> tuple[str, Sources]:
-    """The copy that stands for `option`, which was left out. Raises `click.UsageError` without a backstay.toml."""
+def implied_source(sources: Sources, reporting: Reporting, option: str, at: str) -> tuple[str, Sources]:
+    """The copy with the best state for `at`, in place of the missing `option`. Raises `click.UsageError` without backstay.toml."""
     access = sources.access
     if not (repositories := configured_repositories(access.config, access.environment)):
         raise click.MissingParameter(ctx=click.get_current_context(), param_hint=repr(option), param_type="option")
-    default = name_as_source(repository_of(sources.at, repositories, access, sources.cluster))
-    sources = sources.of_all_copies(sources.at, reporting, accepts_older=False)
+    default = name_as_source(repository_of(at, repositories, access, sources.cluster))
+    sources = sources.of_all_copies(at, reporting, accepts_older=False)
     return sources.in_best_copy(default), sources

@@ -1,21 +1,63 @@
-"""Tells users of a host with a local time zone that backstay reads times as UTC, as `restore --at` needs it."""
+"""Checks every time that selects a state before a command runs, and prints the command again with a time zone."""
 
-from __future__ import annotations
-
+import os
 import re
-from datetime import datetime
+from collections.abc import Iterator, Sequence
+from functools import partial
 
-_CLOCK = re.compile(r"\d:\d\d|\d ?[ap]m\b", re.IGNORECASE)
-_ZONE = re.compile(r"(z|utc|gmt|\d ?[+-]\d\d(:?\d\d)?)( [a-z]{3,5})?$|utc|gmt", re.IGNORECASE)
+import click
+
+from backstay.cli.grammar import TypedOption, Word
+from backstay.errors.suggest import Command, arguments, fragment
+from backstay.resolve.time_zones import require_zone
+from backstay.runtime.clock import SystemClock
+
+_STATES = frozenset(("--at", "--at-a", "--at-b", "point", "points", "backup", "backups", "hold"))
+"""The options and arguments whose value may be a time."""
+_SOURCES = frozenset(
+    ("--from", "--to", "--missing-in", "source", "repository", "file", "argument", "first", "second", "damaged")
+)
+"""Those whose value may be SOURCE@TIME, unless the command writes to it."""
+_SECRETS = ("--password", "--auth-jwt-token")
+_PASSWORD_IN_URL = re.compile(r"(?<=://)[^/@:]*:[^/@]*@")
 
 
-def utc_remark(text: str, now: datetime) -> str:
-    """A remark if `text` has a clock time without a zone, and the local time is not UTC; otherwise empty."""
-    local = now.astimezone()
-    if not local.utcoffset() or not _CLOCK.search(text) or _ZONE.search(text.strip()):
-        return ""
-    offset = f"{local:%z}"
-    return (
-        f"`{text}` is read as UTC, but the clock of this host is at UTC{offset[:3]}:{offset[3:]}; for local time write the offset: "
-        f"{local:%Y-%m-%dT%H:%M}{offset[:3]}:{offset[3:]}"
-    )
+def require_zones(ctx: click.Context, words: Sequence[Word], written: Sequence[str]) -> None:
+    """Raise `USAGE` if a time among the typed `words` is ambiguous. `written` are the parameters that name a path to write."""
+    now = SystemClock().now()
+    for value, time in _possible_times(ctx, written):
+        require_zone(time, now, partial(_retyped, ctx, words, value, time))
+
+
+def _possible_times(ctx: click.Context, written: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Yield each value that may select a state by time, and the part of it that would be the time."""
+    for parameter in ctx.command.params:
+        given = ctx.params.get(parameter.name or "")
+        values = [str(value) for value in (given if isinstance(given, tuple) else [given]) if value]
+        names = set(parameter.opts).difference(written)
+        if names & _STATES:
+            yield from ((value, value) for value in values)
+        elif names & _SOURCES or (ctx.command.name == "diff" and "words" in names):
+            sources = (value for value in values if "@" in value and not os.path.lexists(value))
+            yield from ((value, value.rpartition("@")[2]) for value in sources)
+
+
+def _retyped(ctx: click.Context, words: Sequence[Word], value: str, time: str, new_time: str) -> Command:
+    """Return the typed command with `new_time` in place of `time`, and without its secrets."""
+
+    def changed(text: str) -> str:
+        return _PASSWORD_IN_URL.sub("SECRET@", value.removesuffix(time) + new_time if text == value else text)
+
+    line: list[str] = []
+    for word in words:
+        if not isinstance(word, TypedOption):
+            line.append(changed(word))
+        elif word.value is None:
+            line.append(word.name)
+        elif word.name in _SECRETS:
+            line += [word.name, "SECRET"]
+        elif word.name == "--user":  # the command asks for the password
+            line += [word.name, word.value.partition(":")[0]]
+        else:
+            line += [word.name, changed(word.value)] if word.is_apart else [f"{word.name}={changed(word.value)}"]
+    return fragment(f"{ctx.command_path} {{}}", arguments(line))

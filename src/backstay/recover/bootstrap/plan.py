@@ -39,6 +39,7 @@ from backstay.recover.sources.rows import SourceRow
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.inspection import Trailer
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
+from backstay.snapshot.restore.plan import bump_after
 from backstay.text.notices import Routine, notice_fields
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
 from backstay.verdict.membership import name_of
@@ -292,11 +293,6 @@ def _gone(facts: RecoverFacts, options: RecoverOptions) -> tuple[str, ...]:
     seen = {line.name for line in facts.seen}
     lost = (member for member in facts.old.joining if not member.name or member.name in options.gone)
     return tuple(name_of(member) for member in lost if member.name not in seen)
-
-
-def bump_after(served_revision: int, source_revision: int) -> int:
-    """By how much to raise the revision. The source may be from before earlier recoveries, each of which has raised it."""
-    return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
 
 
 def _age(choice: SourceChoice, now: datetime) -> timedelta | None:

@@ -22,7 +22,7 @@ from backstay.host.discovery.default_route import own_address
 from backstay.host.discovery.etcd_flags import DEFAULT_NAME
 from backstay.recover.bootstrap.facts import RecoverOptions
 from backstay.recover.bootstrap.old_cluster import stored
-from backstay.recover.bootstrap.plan import CHANGES, bump_after
+from backstay.recover.bootstrap.plan import CHANGES
 from backstay.recover.distributions import k0s, openshift, rancher, talos
 from backstay.recover.distributions.procedure import (
     Distribution,
@@ -40,6 +40,7 @@ from backstay.repository.points.companions import CompanionFile
 from backstay.runtime import file_status
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import Target
+from backstay.snapshot.restore.plan import bump_after
 from backstay.sources.stored import StoredSource
 from backstay.telemetry import Progress
 

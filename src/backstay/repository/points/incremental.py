@@ -43,7 +43,7 @@ class BaseRule:
         if self.forced:
             return self.forced
         if not timedelta(0) <= now - memory.based_at < self.max_age:  # the age is negative if a clock was ahead
-            return f"the last full backup was made at {memory.based_at:%Y-%m-%d %H:%M}"
+            return f"the last full backup was made at {memory.based_at:%Y-%m-%d %H:%M} UTC"
         if sum(run.size for run in memory.chain) > self.max_ratio * memory.base.size:
             return (
                 f"the changes since the last full backup are more than {self.max_ratio:g} times as large as that backup"

@@ -417,7 +417,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     problem = _problem_text(known)
     step = _BACK_UP if problem else ""
     if revision in _SECONDS:
-        meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}"  # needs no backup in this very second
+        meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}Z"  # needs no backup in this very second
         step = f"if this number is a time in seconds, write `{fragment('--at {}', meant)}`"
     raise errors.POINT_NOT_FOUND.error(
         f"there is no backup of revision {revision}", why=f"nearest: {near}{problem}", next_step=step

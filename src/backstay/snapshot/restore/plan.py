@@ -187,6 +187,11 @@ def _recreated(facts: SourceFacts, changes: Changes) -> tuple[int, ...]:
     return facts.missing_leases if are_kept else ()
 
 
+def bump_after(served_revision: int, source_revision: int) -> int:
+    """Return the bump that passes `served_revision`. The source may be older than earlier restores, each of which has bumped it."""
+    return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
+
+
 def _bump(facts: SourceFacts, changes: Changes) -> int:
     if changes.bump is not None:
         return changes.bump

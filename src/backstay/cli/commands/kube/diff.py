@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from enum import Enum
 from typing import TYPE_CHECKING
 
@@ -15,11 +17,15 @@ from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import begins_with_custom_type, is_type
+from backstay.cli.options.sources import implied_source
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
 from backstay.kube.resource_arguments import compared, warn_if_absent
+from backstay.resolve.default_repository import configured_repositories
 from backstay.resolve.kube_settings import KubeSettings
+from backstay.sources.open import LIVE
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:
@@ -39,6 +45,7 @@ class DiffFormat(Enum):
 
 @own_command(
     examples="""
+    backstay kube diff --at yesterday -n production
     backstay kube diff monday.db tuesday.db
     backstay kube diff monday.db live -n production --ignore-noise
     backstay kube diff /mnt/backups@before-upgrade /mnt/backups@latest deployments services -o patch
@@ -82,7 +89,7 @@ class DiffFormat(Enum):
     "--output", "-o", "output", type=click.Choice([form.value for form in DiffFormat]), default=DiffFormat.TABLE.value,
     show_default=True, help="`patch` is a unified diff of YAML.",
 )  # fmt: skip
-@click.argument("words", metavar="A [B] [TYPE | TYPE/NAME]...", nargs=-1, required=True)
+@click.argument("words", metavar="[A [B]] [TYPE | TYPE/NAME]...", nargs=-1)
 def diff(
     call: Call,
     *,
@@ -101,6 +108,8 @@ def diff(
 ) -> int | None:
     """Show which objects were created, deleted, changed or recreated between A and B, and which fields differ.
 
+    With a backstay.toml and no source, the latest backup is compared with the running etcd, and --at selects another older side.
+
     A and B can be a snapshot file, a data directory, a repository or `live`. With --from or --to, one source is compared with
     itself at another revision. Values of Secrets are hidden unless you add --show-secrets, but differences are reported. The exit
     status is 3 if no object in either source matches the types and namespace that you gave.
@@ -109,9 +118,15 @@ def diff(
     """
     from backstay.kube.compare.changes import changes
     from backstay.kube.compare.noise import STANDARD
+    from backstay.resolve.recent_history import sources_of_cluster
 
     is_one = first is not None or last is not None
-    if not is_one and len(words) < 2:
+    if _lacks_source(words, kube):
+        at = at_a or kube.sources.at or ("" if is_one else "latest")
+        older, sources = implied_source(kube.sources, call.reporting, "A", at)
+        kube = replace(kube, sources=sources_of_cluster(sources, older))
+        words = (older, *words) if is_one else (older, LIVE, *words)
+    if len(words) < (1 if is_one else 2):
         raise errors.USAGE.error(
             "the command needs two sources to compare",
             next_step="add a source to compare with, such as `live`, or compare two revisions of one source with --from REVISION",
@@ -131,6 +146,15 @@ def diff(
         if not counts and warn_if_absent((before, after), resources, namespace, call.reporting):
             return ExitStatus.WARNINGS
     return 1 if exit_code and counts.total() else None
+
+
+def _lacks_source(words: tuple[str, ...], kube: KubeSettings) -> bool:
+    """Check whether backstay.toml supplies the sources, because the arguments are only types and objects."""
+    access = kube.sources.access
+    names = [named.entry.name for named in configured_repositories(access.config, access.environment)]
+    if not names or any(word == LIVE or word in names or os.path.lexists(word) for word in words):
+        return False
+    return not words or is_type(words[0]) or begins_with_custom_type(click.get_current_context(), words, lambda: names)
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
+from click.core import ParameterSource
 
 from backstay import errors
 from backstay.cli.commands.kube.caller import caller_of
@@ -16,6 +17,7 @@ from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.option_groups import given_flags
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import implied_source
 from backstay.cli.output.tables import printable
@@ -24,8 +26,9 @@ from backstay.errors import ExitStatus
 from backstay.errors.suggest import Command, arguments, fragment, options
 from backstay.kube.resource_arguments import compared, requests_of, warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
+from backstay.resolve.sources import find_repository
 from backstay.runtime.malloc import keep_small_blocks
-from backstay.telemetry import SilentReporter
+from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.plural import counted
 from backstay.undelete.state_read import StateRead
 
@@ -80,6 +83,8 @@ def lost(
     deletion of objects, or before the latest change of an object that you name. etcd's own history is searched too. --at chooses
     another old state. Without --at, the namespaces and definitions that were deleted in the last seven days are listed too.
 
+    If this host cannot read etcd and --to is not given, the new state is the newest saved state, and the exit status is 3.
+
     The exit status is 3 if objects were deleted, changed, or created again
     with different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the given
     types and namespace. `backstay kube restore` brings objects back.
@@ -99,7 +104,9 @@ def lost(
 
     keep_small_blocks()
     if first is None:
-        first, sources = implied_source(kube.sources, call.reporting, "--from")
+        first, sources = implied_source(
+            kube.sources, call.reporting, "--from", kube.sources.at if last == _LIVE else kube.sources.at or "latest"
+        )
         kube = replace(kube, sources=sources)
     typed = kube
     counts: Counter[Change] = Counter()
@@ -110,11 +117,14 @@ def lost(
     finder = StateFinder(caller, kube, first)
     state = finder.as_typed()
     of_week = None
-    if last == _LIVE and to_revision is None and finder.has_choice:
+    is_until_now = last == _LIVE and to_revision is None
+    if is_until_now:
+        last = _present_source(call, finder.kube, first)
+    if is_until_now and finder.has_choice:
         requests = requests_of(types)
         named = tuple((word, name) for word, name in requests if name)
         scope = Scope(requests=requests, namespace=namespace, overwritten=named)
-        with replace(kube, sources=replace(finder.kube.sources, cluster="")).open(_LIVE, call.reporting, at="") as live:
+        with _opened_present(finder.kube, last, call.reporting if last == _LIVE else SilentReporter()) as live:
             if not types:
                 of_week = _deletions_of_week(call, first, finder.kube, live, namespace)
             try:
@@ -158,7 +168,7 @@ def lost(
         if earlier:
             click.echo(f"{len(earlier)} deleted earlier, and still missing: see the warning")
         if deleted and not doubt:
-            later = _LIVE if to_revision else last
+            later = _LIVE if to_revision or is_until_now else last
             click.echo(
                 "".join(
                     f"\nbring it back: {line}"
@@ -195,6 +205,34 @@ def lost(
     if is_absent:
         return ExitStatus.USAGE
     return ExitStatus.WARNINGS if is_lost or earlier or others else None
+
+
+def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
+    """Return `live`, or the repository of `first` if this host cannot read etcd and the user has not asked for it explicitly."""
+    found = find_repository(first, kube.sources.access)
+    context = click.get_current_context()
+    if (
+        found is None
+        or context.get_parameter_source("last") is ParameterSource.COMMANDLINE
+        or given_flags(context).get("endpoints")
+    ):
+        return _LIVE
+    try:
+        with _opened_present(kube, _LIVE, SilentReporter()):
+            return _LIVE
+    except errors.BackstayError as problem:
+        call.reporting.warn(
+            f"etcd cannot be read, so the comparison ends at the newest saved state and omits later changes: {problem.what}",
+            code=problem.kind.code,
+        )
+    kube.sources.on_omission()
+    location, point, _ = found
+    return location if point == first else first.removesuffix(f"@{point}")
+
+
+def _opened_present(kube: KubeSettings, source: str, reporter: Reporter) -> AbstractContextManager[Objects]:
+    cluster = "" if source == _LIVE else kube.sources.cluster
+    return replace(kube, sources=replace(kube.sources, cluster=cluster)).open(source, reporter, at="")
 
 
 def _deletions_of_week(

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 
 from backstay.cli.output.line_wrap import paragraph
-from backstay.cli.output.tables import bullets, columns, pairs, printable
+from backstay.cli.output.tables import Cell, bullets, columns, pairs, printable
 from backstay.cli.output.times import moment, time_cell
 from backstay.errors.suggest import OWN, options, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
@@ -175,7 +175,9 @@ def runners_up(rows: Sequence[SourceRow]) -> list[str]:
         if not row.problem
     ]
     left_out = [f"{row.name}: {row.problem}" for row in rows[1:] if row.problem]
-    table = columns(("OPTIONS", "TIME", "REVISION", "KEYS", "LOSES"), usable, optional=("REVISION", "KEYS"))
+    table = columns(
+        ("OPTIONS", Cell("TIME", "TIME (UTC)"), "REVISION", "KEYS", "LOSES"), usable, optional=("REVISION", "KEYS")
+    )
     return [
         *([f"Other sources:\n{table}"] if usable else []),
         *([f"Not used:\n{bullets(left_out)}"] if left_out else []),

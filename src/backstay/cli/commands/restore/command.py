@@ -22,7 +22,6 @@ from backstay.cli.commands.restore.companions import CompanionsRestore
 from backstay.cli.commands.restore.data_dir import DirectoryOptions, directory_options
 from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
-from backstay.cli.options.time_zone import utc_remark
 from backstay.cli.output.backups import (
     state_name,
     state_plain,
@@ -42,7 +41,13 @@ from backstay.repository.repository import Repository
 from backstay.resolve.chosen_state import report_unread
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
-from backstay.resolve.restore_job import copy_snapshot, restore_state, state_to_restore, without_skip_hash_check
+from backstay.resolve.restore_job import (
+    copy_snapshot,
+    restore_state,
+    state_to_restore,
+    with_bump,
+    without_skip_hash_check,
+)
 from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import encryption_notice
@@ -157,13 +162,12 @@ def command(
         )
         _from_file(call, target, directory.directory_options(target), at or "", cluster)
         return ExitStatus.OK
-    if remark := utc_remark(at or "", call.now()):
-        call.reporting.note(remark)
     options = directory.directory_options(target) if target else None
     copies = call.turn_to_best_copy(at or "", cluster)
     with call.progress() as progress, call.opened(accepts_remains=True) as opened:
         cluster = cluster if copies is None else copies.best.cluster
         choice = state_to_restore(opened, at or "", cluster, call.access, call.reporting, copies)
+        options = options and with_bump(options, choice)
         point = choice.point
         state = choice.state
         beside = None
@@ -219,7 +223,7 @@ def _from_file(call: RepositoryCall, target: str, options: DataDirOptions | None
         if options is None:
             _file_to_file(call, source, Path(target), unpacking)
         else:
-            _file_to_directories(call, source, Path(target), options, unpacking)
+            _file_to_directories(call, source, Path(target), with_bump(options, None), unpacking)
 
 
 def _file_to_file(call: RepositoryCall, source: Path, target: Path, unpacking: Unpacking) -> None:

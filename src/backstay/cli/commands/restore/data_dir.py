@@ -102,8 +102,9 @@ def directory_options(function: CommandBody) -> CommandBody:
         add(["--wal-dir"], metavar="DIR", help="Put the write-ahead log here instead of in member/wal."),
         SwitchOption(["--all-members"], default=False, section=SECTION, help="Create one directory NAME.etcd for each member."),
         add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
-            help="Raise the revision by NUMBER, and compact older revisions. Unless given: 1000000000 for Kubernetes, else 0."),
-        SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not raise the revision."),
+            help="Bump the revision by NUMBER, and compact older revisions. Default: 1000000000, or a multiple of it if the "
+            "repository knows of an earlier bump."),
+        SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not bump the revision."),
         add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
             help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete them, but not "
             "their keys; drop-keys: delete both."),
