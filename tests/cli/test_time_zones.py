@@ -19,7 +19,8 @@ NOW = datetime(2026, 12, 24, 14, 46, tzinfo=UTC)
 Type = Callable[[str], tuple[int, str]]
 AFTER_AT = {
     "get": "near /key", "kube diff": "near live", "kube trace": "near pod web", "kube lost": "--from near",
-    "serve": "--from near", "restore": "near --to a.db", "hold add": "near --reason audit", "hold remove": "near --reason done",
+    "kube export": "near -o -", "serve": "--from near", "restore": "near --to a.db",
+    "hold add": "near --reason audit", "hold remove": "near --reason done",
 }  # fmt: skip
 LINES = [
     *(f"{name} {AFTER_AT.get(name, 'near')} --at {{}}" for name in commands_with_at(build_root())),
@@ -71,7 +72,7 @@ def typed(zone: object, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys:
 def test_every_command_prints_itself_with_both_zones(typed: Type, line: str) -> None:
     status, said = typed(line.format("15:26"))
     printed = [sorted(shlex.split(one)) for one in re.findall(r"for (?:local time|UTC): backstay (.*)", said)]
-    assert status == 2, said
+    assert status == (128 if line.startswith("snapshot") else 2), said  # as etcdutl
     assert printed == [sorted(shlex.split(line.format(zoned))) for zoned in ("15:26+01:00", "15:26Z")]
 
 

@@ -1,5 +1,6 @@
 """With a backstay.toml, the `kube` commands need no source, also for a custom type and on a host that cannot reach etcd."""
 
+import json
 import re
 import shlex
 
@@ -39,7 +40,8 @@ def test_a_custom_type_is_not_taken_for_a_file(story: Story) -> None:
         "versions": [{"name": "v1", "storage": True}],
     }
     story.cluster.put(made("CustomResourceDefinition", "widgets.example.com", "apiextensions.k8s.io/v1", spec=spec))
-    story.cluster.put(made("Widget", "blue", "example.com/v1"))
+    widget = json.dumps(made("Widget", "blue", "example.com/v1"))
+    story.cluster.client.kv.put(b"/registry/example.com/widgets/shop/blue", widget.encode())
     story.set_up()
     for words in (
         "get widget/blue",

@@ -45,7 +45,9 @@ class App:
         self.hosts.timer()
 
     def restore(self, *words: object, status: int = 0, host: str = "cp1", yes: bool = True) -> Said:
-        said = self.hosts.type("restore-keys", "near", *words, "--endpoints", self.etcd.endpoint, *["-y"] * yes, host=host)
+        said = self.hosts.type(
+            "restore-keys", "near", *words, "--endpoints", self.etcd.endpoint, *["-y"] * yes, host=host
+        )
         assert said.status == status, said.out + said.err
         return said
 

@@ -23,7 +23,6 @@ from backstay.repository.points.selection import LATEST
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_deletions, warn_of_shared_names
 from backstay.resolve.chosen_state import ChosenState, choose_state
-from backstay.resolve.copy_choice import CopyChoice
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import Clock
 from backstay.runtime.malloc import keep_small_blocks
@@ -32,6 +31,7 @@ from backstay.snapshot.restore.plan import DEFAULT_BUMP, bump_after
 from backstay.telemetry import Progress, Reporter
 
 if TYPE_CHECKING:
+    from backstay.resolve.copy_choice import CopyChoice
     from backstay.snapshot.save.offline import StoredReport
 
 
@@ -82,15 +82,17 @@ def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDir
 
 def _highest_known_revision(chosen: ChosenState) -> int:
     """Return the highest revision of any backup of the cluster. The audit record has it for backups that cannot be decrypted."""
-    from backstay.repository.record.segments import read_record
-
     repository, cluster = chosen.repository, chosen.state.point.cluster
     last = {(point.lineage, point.writer): point for point in chosen.points if point.cluster == cluster}
-    revisions = [entry.revision or 0 for entry in read_record(repository, cluster).entries]
+    revisions = []
     for point in last.values():
         with contextlib.suppress(*DAMAGE):  # another backup's corruption must not prevent this restore
-            facts = readable_facts(repository, point)
-            revisions.append(0 if facts is None else facts.revision)
+            if (facts := readable_facts(repository, point)) is not None:
+                revisions.append(facts.revision)
+    if len(revisions) < len(last):
+        from backstay.repository.record.segments import read_record
+
+        revisions += [entry.revision or 0 for entry in read_record(repository, cluster).entries]
     return max(revisions, default=0)
 
 

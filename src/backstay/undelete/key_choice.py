@@ -258,6 +258,9 @@ class KeyChoice:
                 items[key] = search.deletions[key].item
             else:  # it belongs to an abandoned history
                 del items[key]
+        for key in (items.keys() & search.present.keys() & search.deletions.keys()) - wanted.overwrite:
+            if search.present[key].value == search.deletions[key].item.value:  # an earlier run has restored it
+                items[key] = search.present[key]
         return items
 
     def _report_limits(self, search: KeySearch, used: Sequence[KeyDeletion], *, has_deletion: bool) -> None:

@@ -2,13 +2,14 @@
 
 import os
 import re
+import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
 
 import click
 
 from backstay.cli.grammar import TypedOption, Word
-from backstay.errors.suggest import Command, arguments, fragment
+from backstay.errors.suggest import Command, fragment
 from backstay.resolve.time_zones import require_zone
 from backstay.runtime.clock import SystemClock
 
@@ -60,4 +61,4 @@ def _retyped(ctx: click.Context, words: Sequence[Word], value: str, time: str, n
             line += [word.name, word.value.partition(":")[0]]
         else:
             line += [word.name, changed(word.value)] if word.is_apart else [f"{word.name}={changed(word.value)}"]
-    return fragment(f"{ctx.command_path} {{}}", arguments(line))
+    return fragment(f"{ctx.command_path} {{}}", Command(shlex.join(line)))

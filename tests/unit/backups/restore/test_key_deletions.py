@@ -32,7 +32,9 @@ def deleted(revision: int, *, created: int = 1, history: int = 0, is_in_gap: boo
         pytest.param({100: 0, 200: 36_000}, [deleted(110), deleted(140)], [1, 1], id="hours without an archive"),
         pytest.param({}, [deleted(110), deleted(110), deleted(111), deleted(140)], [1, 3], id="no times at all"),
         pytest.param({}, [deleted(110, history=1), deleted(110)], [1, 1], id="before and after a restore"),
-        pytest.param({}, [deleted(110), deleted(111, is_in_gap=True), deleted(111, is_in_gap=True)], [2, 1], id="a gap"),
+        pytest.param(
+            {}, [deleted(110), deleted(111, is_in_gap=True), deleted(111, is_in_gap=True)], [2, 1], id="a gap"
+        ),
     ],
 )
 def test_incidents_newest_first(seconds: dict[int, int], deletions: list[KeyDeletion], sizes: list[int]) -> None:
