@@ -116,7 +116,7 @@ def test_only_a_time_of_day_without_an_offset_may_be_meant_in_another_zone() -> 
         "2026-10-01 17:00",
         "01.10.2026 17:00:05",
         "Thu Oct 1 17:00:00 2026",
-        "1 Oct 2026 5pm",
+        "1 Oct 2026 5:00 pm",
     ):
         plain, zoned = read_time(text), read_time(f"{text}+02:00")
         assert lacks_zone(text) and not lacks_zone(f"{text}+02:00")

@@ -218,7 +218,7 @@ def _row(backup: Backup, *, seconds: bool, with_copies: bool) -> dict[str | Cell
     first = backup.first
     row: dict[str | Cell, object] = {
         "ID": first.id,
-        Cell("TIME", "TIME (UTC)"): time_cell(first.time, seconds=seconds),
+        "TIME": time_cell(first.time, seconds=seconds),
         "CLUSTER": first.cluster,
         "REVISION": next((copy.revision for copy in backup.copies if copy.revision is not None), SEALED),
         "KEYS": next((copy.facts.keys for copy in backup.copies if copy.facts is not None), SEALED),

@@ -9,7 +9,8 @@ from functools import partial
 import click
 
 from backstay.cli.grammar import TypedOption, Word
-from backstay.errors.suggest import Command, fragment
+from backstay.errors.known_values import current_shell
+from backstay.errors.suggest import OWN, Command, suggest
 from backstay.resolve.time_zones import require_zone
 from backstay.runtime.clock import SystemClock
 
@@ -61,4 +62,5 @@ def _retyped(ctx: click.Context, words: Sequence[Word], value: str, time: str, n
             line += [word.name, word.value.partition(":")[0]]
         else:
             line += [word.name, changed(word.value)] if word.is_apart else [f"{word.name}={changed(word.value)}"]
-    return fragment(f"{ctx.command_path} {{}}", Command(shlex.join(line)))
+    rest = Command(shlex.join([*ctx.command_path.split()[1:], *line]))
+    return suggest(OWN, "sudo backstay {}", rest) if current_shell().user else suggest(OWN, "backstay {}", rest)
