@@ -165,7 +165,7 @@ def _table(plan: Plan, fading: Collection[str]) -> str:
         )
     has_one_cluster = len({point.cluster for point in decision.points}) == 1
     return columns(
-        ("ID", Cell("TIME", "TIME (UTC)"), "CLUSTER", Cell("", "ACTION"), "AT LEAST UNTIL", "WHY"),
+        ("ID", "TIME", "CLUSTER", Cell("", "ACTION"), "AT LEAST UNTIL", "WHY"),
         rows,
         optional=(*(("CLUSTER",) if has_one_cluster else ()), "AT LEAST UNTIL"),
     )
