@@ -156,7 +156,9 @@ def _warn_of_mass_deletion(repository: Repository, newest: State, access: Access
     with suppress(*DAMAGE), open_state(repository, newest) as archive:
         revision = revision_before_fall(archive, since, max_key_loss_of(access, backup.cluster))
     if revision is not None:
-        before = fragment("--at {}", f"{backup.id}@{revision}")
+        before = fragment(
+            "--at {}", newest._replace(revision=revision).address() if revision > since else f"{backup.id}@{revision}"
+        )
         reporter.warn(
             f"many keys were deleted since the last backup, and this state lacks them; `{before}` is the state before that"
         )

@@ -28,6 +28,7 @@ from backstay.text.times import moment_text
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:  # most sources are files
+    from backstay.repository.archive.timeline import State
     from backstay.repository.lineage.manifest import Manifest
     from backstay.sources import Source
     from backstay.sources.repository.saved_state import SavedState
@@ -131,6 +132,13 @@ def state_name(backup: str, own_revision: int, revision: int | None) -> str:
     return backup if revision in (None, own_revision) else f"{backup}@{revision}"
 
 
+def name_within(end: State, own_revision: int, revision: int | None) -> str:
+    """Return the `state_name` of a revision in the history of `end`. In a fork of the archive, it also identifies the branch."""
+    if end.window is not None and revision is not None and end.window.start < revision <= end.window.end:
+        return end._replace(revision=revision).address()
+    return state_name(end.point.id, own_revision, revision)
+
+
 def name_of_opened(objects: Objects) -> str:
     """The `state_name` of objects that were opened from a repository; empty if they come from etcd's recent history."""
     from backstay.sources.repository.source import RepositorySource
@@ -138,6 +146,8 @@ def name_of_opened(objects: Objects) -> str:
     source = _undecrypted(objects)
     if not isinstance(source, RepositorySource):
         return ""
+    if objects.revision == source.state.revision:
+        return source.state.at
     return state_name(source.point.manifest.id, source.point.facts.revision, objects.revision)
 
 

@@ -11,7 +11,7 @@ from backstay.backups.restore.key_deletions import Observation
 from backstay.repository.archive.timeline import State, Timeline, time_of
 from backstay.repository.lineage.manifest import Manifest
 from backstay.resolve.chosen_state import ChosenState
-from backstay.resolve.point_in_time import live_state_name, state_name
+from backstay.resolve.point_in_time import live_state_name, name_within
 from backstay.resolve.store_keys import decrypted
 from backstay.sources import Source
 from backstay.sources.repository.open import open_state
@@ -74,7 +74,7 @@ class SavedStretches:
             observations += [Observation(revision, time_of(at)) for at, revision in state.window.seconds.items()]
         return Stretch(
             open=partial(self._opened, state),
-            name=partial(state_name, point.id, own),
+            name=partial(name_within, state, own),
             until=state.time or state.since or point.time,
             observations=observations,
             history=history,

@@ -45,7 +45,7 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import has_most_keys_back, open_breaks
 from backstay.repository.retention.pins import explaining_sweeps, reserved
 from backstay.resolve.breaks import warn_of_breaks
-from backstay.resolve.point_in_time import live_state_name, state_name
+from backstay.resolve.point_in_time import live_state_name, name_within
 from backstay.resolve.recent_history import COMPACTED, RecentHistory
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
@@ -353,7 +353,7 @@ class StateSearch:
         return live_state_name(revision) if self._recent.is_own(losses) else self._name(self._ends[losses], revision)
 
     def _name(self, end: State, revision: int | None) -> str:
-        return state_name(end.point.id, self._timeline.facts(end.point).revision, revision)
+        return name_within(end, self._timeline.facts(end.point).revision, revision)
 
     def _losses(self, losses: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
         """The losses that can be read and may matter, newest first. The history in a backup has no times."""

@@ -40,7 +40,7 @@ class SavedState:
         revision = backup_revision if state.revision is None else state.revision
         is_in_history = revision < backup_revision
         return cls(
-            at=point.id if revision == backup_revision else f"{point.id}@{revision}",
+            at=point.id if revision == backup_revision else state.address(),
             revision=revision,
             time=state.time or state.since or (None if is_in_history else point.time),
             backup=point.id,
