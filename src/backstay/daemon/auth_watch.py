@@ -3,8 +3,11 @@
 The hosts of a cluster agree through claims in their repositories, so that one of them takes the backup, at most once an hour.
 """
 
+import json
 import logging
+import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -23,6 +26,7 @@ from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.crypto.signatures import SigningKey
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.metrics_page import read_metric, read_page
 from backstay.repository.notes.turns import Claim, TurnNotes
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import ThreadedWorkers, outcome
@@ -31,6 +35,8 @@ _log = logging.getLogger(__name__)
 _ASK_SECONDS = 5.0
 _PATIENCE_SECONDS = 20.0
 _CLOCKS_DIFFER = timedelta(seconds=10)
+_WITH_AUTH_STATUS = (3, 5)
+"""AuthStatus goes through raft, and crashes an older member that has to apply it, as during a rolling upgrade from 3.4."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,18 +106,28 @@ def _claim(claim: Callable[[TurnNotes, SigningKey], Claim | None], copy: Reposit
 def auth_state(options: ConnectionOptions) -> str | None:
     """Return a text that changes with every change to users and roles, or None if etcd does not report their revision."""
     options = replace(options, dial_timeout_seconds=_ASK_SECONDS, command_timeout_seconds=_ASK_SECONDS)
-    try:
-        with Client(options) as client:
+    with Client(options) as client:
+        version = _minor_version(client.maintenance.status().version)
+        if version == _WITH_AUTH_STATUS and len(client.cluster.members(linearizable=False).members) > 1:
+            version = _cluster_version(options)
+        if version >= _WITH_AUTH_STATUS:
             status = client.auth.status()
-    except errors.RequestRefused:  # etcd 3.4 only has a metric
-        from backstay.etcd.metrics_page import read_metric
+            return _state_text(status.revision, is_enabled=status.is_enabled)
+    values = (outcome(partial(read_metric, options, one, "etcd_debugging_auth_revision")) for one in options.endpoints)
+    revision = max((value for value in values if isinstance(value, float)), default=None)
+    return None if revision is None else _state_text(round(revision), is_enabled=False)
 
-        values = (
-            outcome(partial(read_metric, options, one, "etcd_debugging_auth_revision")) for one in options.endpoints
-        )
-        revision = max((value for value in values if isinstance(value, float)), default=None)
-        return None if revision is None else _state_text(round(revision), is_enabled=False)
-    return _state_text(status.revision, is_enabled=status.is_enabled)
+
+def _cluster_version(options: ConnectionOptions) -> tuple[int, ...]:
+    """Return the minor version of the oldest member, or an empty tuple if no endpoint reports it."""
+    for endpoint in options.endpoints:
+        with suppress(errors.BackstayError, ValueError, KeyError, TypeError):
+            return _minor_version(json.loads(read_page(options, endpoint, "/version"))["etcdcluster"])
+    return ()
+
+
+def _minor_version(text: str) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"[0-9]+", text)[:2]))
 
 
 def _state_text(revision: int, *, is_enabled: bool) -> str:
