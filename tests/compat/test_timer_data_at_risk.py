@@ -152,7 +152,10 @@ def test_the_printed_commands_rebuild_a_lost_repository_but_not_below_an_empty_m
         assert "is not mounted" in hosts.type(*words).err
         assert not (hosts.root / "near").exists()
 
-    hosts.must(*words)
+    assert "backstay init" in hosts.type("repair", words[1]).err
+    assert "SECRET-KEY" not in hosts.must(*words)
+    site.tick()
+    assert all(copy["newest"] for copy in site.status()["copies"])
     for name in names[1:]:
         hosts.must(*others[0], "--writer", name, host=name)
     for name in (*names, *names):

@@ -295,7 +295,12 @@ class AgentRun(BaseRun):
     def _check_for_corruption(self, *, at_once: bool) -> None:
         watch = CorruptionWatch(self._promise, self._state, self._cluster.places)
         now = self._clock.now()
-        self._note_corruption(watch.changed_states(self._working_repositories(), self._memory, now, at_once=at_once))
+        states = watch.changed_states(self._working_repositories(), self._memory, now, at_once=at_once)
+        self._note_corruption(states)
+        for name, state in states.items():
+            if state.points == 0 and self._memory.of(name).last_good is not None:  # it has been created again
+                emptied = replace(self._memory.of(name), runs=(), own=None, points=None)
+                self._save_memory(self._memory.with_copy(name, emptied), before=self._memory)
 
     def _note_corruption(self, states: Mapping[str, CopyState]) -> None:
         """Treat the runs of corrupt backups as failed, so that the backups are replaced."""

@@ -398,7 +398,7 @@ def opened_repository(
 
             explain_location(problem, location, may_be_new=not (read_only or reads_only_new or name or access.named))
             name_repositories_in_bucket(problem, location, access.credentials(location))
-            _explain_loss(problem, location, store, access)
+            explain_loss(problem, location, store, access)
             raise
         if not repository.is_sealed:
             reporter.warn(
@@ -457,7 +457,8 @@ def opened_repository(
             raise
 
 
-def _explain_loss(problem: errors.BackstayError, location: str, store: BlobStore, access: Access) -> None:
+def explain_loss(problem: errors.BackstayError, location: str, store: BlobStore, access: Access) -> None:
+    """Add the advice for a destroyed repository to `problem`, if `store` is empty although this host has had backups in it."""
     if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
         return
     from backstay.resolve.lost_repository import explain_lost_repository

@@ -25,6 +25,7 @@ from backstay.resolve.hints import explain_location
 from backstay.resolve.repositories import (
     Access,
     asked_identities,
+    explain_loss,
     opened_repository,
     opened_store,
     state_at,
@@ -59,6 +60,7 @@ def planned_repair(
             repository = _open_with_replacements(view, copies, versions or (), access, access.services(location))
         except errors.BackstayError as problem:
             explain_location(problem, location, may_be_new=False)
+            explain_loss(problem, location, view, access)
             raise
         state = state_of(access, repository)
         state.require_same_trust(repository)

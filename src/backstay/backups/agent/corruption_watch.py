@@ -116,7 +116,9 @@ def _check(copy: RepositoryCopy, last: _Check, memory: CopyMemory, now: datetime
         newest = _newest_backup(repository, lineage) if lineage else None
         missing = [] if newest is None else _missing_files(repository, newest)
     # A newer backup, for example from another host, may depend on a file that was reported earlier.
-    digest = _digest((reports, missing, [blob.name for blob in results], memory.last_good if reports else None))
+    digest = _digest(
+        (repository.id, reports, missing, [blob.name for blob in results], memory.last_good if reports else None)
+    )
     if digest == last.in_repository:
         return digest, None
     if newest is not None and missing:

@@ -151,7 +151,7 @@ def command(
         if recovery_kit is not None:
             write_durable(disk, recovery_kit, kit.encode())
         else:
-            _print_made(made, call, kit)
+            _print_made(made, call, kit if root_key is None else "")  # the user already has a kit that was given
 
     try:
         made = make_repository(call.location, options, call.access, call.reporting, keep)
