@@ -297,6 +297,7 @@ class _HistoryReader:
         with self._opened(State(window.point, window.end, replace(window, batches=having))) as objects:
             for past in (past for key in self._keys for past in objects.versions(key) if past.revision > window.start):
                 version = KeptVersion(past.revision, past.object, after_backup=(window.point.id, past.revision))
+                version = version._replace(state=State(window.point, past.revision, window).address())
                 yield (
                     version if past.object is not None else version._replace(deleted=_moments_in(window, past.revision))
                 )
@@ -311,7 +312,7 @@ class _HistoryReader:
 
     def _state_with(self, version: KeptVersion, point: Manifest) -> str:
         if version.after_backup is not None:
-            return "{}@{}".format(*version.after_backup)
+            return version.state or "{}@{}".format(*version.after_backup)
         facts = self._timeline.facts(point)
         first = facts.revision if point.is_state_only else facts.compact_revision
         return state_name(point.id, facts.revision, max(version.revision, first))

@@ -74,7 +74,7 @@ def test_each_branch_is_listed_with_an_address_that_restores_it(fork: Fork) -> N
 
 def test_a_revision_in_both_branches_is_refused_with_the_address_of_each(fork: Fork) -> None:
     assert fork.keys_at(f"{fork.backup}@{fork.common}") == set()
-    with pytest.raises(errors.PointNotFound) as raised:
+    with pytest.raises(errors.Usage) as raised:
         fork.keys_at(f"{fork.backup}@{fork.common + 2}")
     addresses = re.findall(r"--at ([^`]+)", str(raised.value.next_step))
     assert list(map(fork.keys_at, addresses)) == [{b"/lost"}, {b"/new"}]

@@ -388,7 +388,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     found = known.at_revision(revision, points, only_backups=timeline is None)
     if len({state.point.id for state in found}) < len(found):
         addresses = (fragment("--at {}", state.address(names_file=True)) for state in found)
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.USAGE.error(
             f"revision {revision} is ambiguous, because the archive is forked and its branches contain different changes",
             next_step="specify one of them: " + " or ".join(f"`{address}`" for address in addresses),
         )
