@@ -19,14 +19,15 @@ import pytest
 from backstay import errors, open_source
 from backstay.cli.app import build_root
 from backstay.testing import Etcd
-from tests.compat import test_one_timeline
-from tests.compat.test_one_timeline import Story
+from tests.support.backups import two_copy_story
+from tests.support.backups.two_copy_story import Story
 from tests.support.commands.command_parser import commands_with_at
+from tests.support.kubernetes import small_cluster
 from tests.support.kubernetes.small_cluster import made
 
-etcd = test_one_timeline.etcd
-server = test_one_timeline.server
-story = test_one_timeline.story
+etcd = small_cluster.etcd
+server = small_cluster.server
+story = two_copy_story.story
 
 VERSIONS = ("night", "noon", "evening")
 NEWEST, BACKUP = "the newest saved state", "the latest backup"
@@ -214,13 +215,17 @@ def test_an_unreachable_repository_is_reported(day: Story, away: str) -> None:
         check(day, expected, [], f"{away} may have a newer state")
 
 
-def test_a_corrupt_archive_batch_is_reported(day: Story) -> None:
-    write(day, "evening")
-    day.tick()
+def damage_last_batches(day: Story) -> None:
     for copy in ("near", "far"):
         last = max((day.hosts.root / copy).glob("**/log/0*/*/*/*"))
         last.chmod(0o600)
         last.write_bytes(last.read_bytes()[:-40])
+
+
+def test_a_corrupt_archive_batch_is_reported(day: Story) -> None:
+    write(day, "evening")
+    day.tick()
+    damage_last_batches(day)
     check(day, lambda reader: ("noon", 3) if reader.state == NEWEST else ("night", 0), [], "cannot be read")
 
 
@@ -235,3 +240,19 @@ def test_every_command_that_selects_a_state_is_in_the_table_or_manages_backups()
     listed = set(commands_with_at(build_root()))
     in_table = {name for name in listed for reader in READERS if f"{reader.name} ".startswith(f"{name} ")}
     assert listed - in_table == manages_backups | tested_elsewhere.keys()
+
+
+def test_a_search_for_a_deletion_reports_the_changes_that_it_cannot_read(day: Story) -> None:
+    restore = ("kube", "restore", "near", "configmap/menu", "-n", "shop", "--yes")
+    day.cluster.compact()
+    assert day.hosts.type("kube", "lost", "-n", "pay", *day.keys, host="laptop").status == 0
+    with day.without("far"):
+        assert day.hosts.type("kube", "lost", "-n", "pay", *day.keys, host="laptop").status == 3
+    day.hosts.must("run", "--now")
+    write(day, "evening")
+    day.tick()
+    damage_last_batches(day)
+    day.cluster.remove("configmaps/shop/menu")
+    day.cluster.compact()
+    said = day.hosts.type(*restore, *day.keys, host="laptop")
+    assert (said.status, day.value("menu")) == (3, "of-noon") and "cannot be read" in said.err

@@ -4,13 +4,14 @@ import json
 import re
 import shlex
 
-from tests.compat import test_one_timeline
-from tests.compat.test_one_timeline import Story
+from tests.support.backups import two_copy_story
+from tests.support.backups.two_copy_story import Story
+from tests.support.kubernetes import small_cluster
 from tests.support.kubernetes.small_cluster import made
 
-etcd = test_one_timeline.etcd
-server = test_one_timeline.server
-story = test_one_timeline.story
+etcd = small_cluster.etcd
+server = small_cluster.server
+story = two_copy_story.story
 
 
 def test_diff_compares_the_latest_backup_with_the_running_etcd(story: Story) -> None:

@@ -5,13 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.compat import test_one_timeline
-from tests.compat.test_one_timeline import Story
+from tests.support.backups import two_copy_story
+from tests.support.backups.two_copy_story import Story
 from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.kubernetes import small_cluster
 
-etcd = test_one_timeline.etcd
-server = test_one_timeline.server
-story = test_one_timeline.story
+etcd = small_cluster.etcd
+server = small_cluster.server
+story = two_copy_story.story
 
 
 @pytest.mark.parametrize("filler", [0, 20], ids=["behind the archive", "beyond the archive"])

@@ -334,7 +334,9 @@ class Handover:
 
     def from_repository(self) -> Path:
         target = self.new_path()
-        self.backstay("restore", self.repository, "--at", self.revision, "--to", f"{target}/", *self._member)
+        self.backstay(
+            "restore", self.repository, "--at", self.revision, "--to", f"{target}/", "--keep-revision", *self._member
+        )
         return target
 
     def file_from_repository(self) -> Path:

@@ -113,7 +113,7 @@ class Event:
 
     def protection(self, now: datetime) -> str:
         """The sentence that says where the data is."""
-        saved = self._times(now)[0]
+        saved = f"{self._times(now)[0]} UTC"
         if self.last_saved - self.backup.since > _SAME_RUN:
             newest = (one for one, kept in self.kept.items() if self.last_saved - self._saved_in(kept) <= _SAME_RUN)
             places = _listed(list(dict.fromkeys(finding.subject for finding in newest)))
@@ -121,7 +121,7 @@ class Event:
         held = f"The backup of {saved} has the data, and is protected in {_listed(self.places)}."
         if (last := self.backup.last_state) is None:
             return held
-        when = "" if last.time is None else f", at {_time_text(last.time, now)},"
+        when = "" if last.time is None else f", at {_time_text(last.time, now)} UTC,"
         return f"{held} The changes up to the deletion{when} are saved too."
 
     def steps(self, *, with_names: bool = True) -> list[tuple[str, Command]]:

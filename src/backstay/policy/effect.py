@@ -54,7 +54,7 @@ def describe_starts(tier: Tier, now: datetime) -> str:
     starts = next_starts(tier, now)
     is_daily = tier.schedule is not None and tier.schedule.is_every_day
     starts, form = (starts[: round(a_day)], "%H:%M") if is_daily else (starts, "%a %Y-%m-%d %H:%M")
-    return f"{rate}; next: {', '.join(start.strftime(form) for start in starts)}" if starts else rate
+    return f"{rate}; next: {', '.join(start.strftime(form) for start in starts)} {starts[0].tzinfo}" if starts else rate
 
 
 def describe_schedule(tier: Tier, now: datetime) -> str:

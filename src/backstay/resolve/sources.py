@@ -178,8 +178,8 @@ class Sources:
             return
         found = find_repository(source, self.access)
         if found is not None and found[1] == source and is_latest(source) and self.copies is None:
-            chosen = self.of_all_copies(source, reporter)
-            with chosen._opened(chosen.in_best_copy(source), reporter, at, revision) as latest:
+            of_all = self.of_all_copies(source, reporter)
+            with of_all._opened(of_all.in_best_copy(source), reporter, at, revision) as latest:
                 yield latest
             return
         if found is None:

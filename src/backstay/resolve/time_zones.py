@@ -38,7 +38,7 @@ def require_zone(text: str, now: datetime, retype: Retype) -> None:
                 retype(f"{text.strip().removesuffix(problem.clock)}yesterday {problem.clock}"),
             ),
         ) from problem
-    except ValueError:
+    except ValueError, OverflowError:
         return
 
 

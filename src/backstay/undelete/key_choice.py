@@ -21,6 +21,7 @@ from backstay.resolve.chosen_state import report_unread
 from backstay.resolve.folders import needs_choice
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
+from backstay.runtime import file_status
 from backstay.sources import Selection, key_text
 from backstay.sources.live import LiveSource
 from backstay.sources.open import LIVE
@@ -68,7 +69,9 @@ def has_choice(source: str, sources: Sources) -> bool:
     if sources.at:
         return False
     found = find_repository(source, sources.access)
-    return source == LIVE or (not found[1] if found is not None else needs_choice(source) and Path(source).is_dir())
+    return source == LIVE or (
+        not found[1] if found is not None else needs_choice(source) and file_status.is_dir(Path(source))
+    )
 
 
 class KeyChoice:
@@ -264,7 +267,7 @@ class KeyChoice:
         return items
 
     def _report_limits(self, search: KeySearch, used: Sequence[KeyDeletion], *, has_deletion: bool) -> None:
-        """Report what was not searched. Raises `SOURCE_UNCLEAR` rather than write values that are known to be outdated."""
+        """Report what was not searched. Raises the error of `_check_omissions`."""
         caller = self._caller
         now = caller.clock.now()
         if gaps := [search.found_in[one.item.key].until for one in used if one.is_in_gap and not one.item.lease]:
@@ -284,6 +287,11 @@ class KeyChoice:
             else:
                 caller.reporter.warn(text)
                 self._sources.on_omission()
+        self._check_omissions(search, saved, used)
+
+    def _check_omissions(self, search: KeySearch, saved: SavedStretches, used: Sequence[KeyDeletion]) -> None:
+        """Report unreadable changes. Raises `SOURCE_UNCLEAR` rather than write values that are known to be outdated."""
+        caller = self._caller
         unconfirmed = [one for one in used if one.item.key not in search.seen_in_etcd]
         if search.has_all_since_saved or not (unconfirmed or self._wanted.prefixes):
             return

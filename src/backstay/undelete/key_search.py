@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Set
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import NamedTuple
 
 from backstay.backups.restore.key_deletions import (
@@ -66,9 +67,9 @@ class KeySearch:
         self._collect(self._of_etcd, live, 0)
         self.seen_in_etcd = frozenset(self.deletions)
 
-    @property
+    @cached_property
     def clocks(self) -> list[Clock]:
-        """The clock of each history."""
+        """The clock of each history. Use it only after `read`."""
         return [Clock(self._observations[history]) for history in range(max(self._observations) + 1)]
 
     @property

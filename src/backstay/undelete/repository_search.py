@@ -71,7 +71,11 @@ class StateSearch:
         read: Callable[[State], Objects],
         history: RecentHistory,
         skipped: Sequence[Manifest] = (),
+        *,
+        has_unread_changes: bool = False,
     ) -> None:
+        self.has_unread_changes = has_unread_changes
+        """Whether the archive has changes after `newest` that cannot be read."""
         self._skipped = skipped
         """The locked extra backups that `timeline` lacks."""
         self._history, self._recent = history, RecentLosses(history)
@@ -515,7 +519,9 @@ def state_search(
                 opened = pins.enter_context(open_state(repository, state))  # closing only frees its cache
                 return open_objects(decrypted(opened, keys), settings)
 
-            yield StateSearch(repository, timeline, newest, read, history, skipped)
+            yield StateSearch(
+                repository, timeline, newest, read, history, skipped, has_unread_changes=problem is not None
+            )
 
 
 def _locked_extras(repository: Repository, timeline: Timeline) -> list[Manifest]:

@@ -96,6 +96,9 @@ class StateFinder:
             return self.as_typed()
         copy = Copy(self._source, self.kube.sources)
         with self._history(None) as history, self._search(copy, history) as search:
+            copies = self.kube.sources.copies
+            if search.has_unread_changes or (copies is not None and copies.omissions):
+                self.kube.sources.on_omission()
             return self._use(copy, search.newest())
 
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
@@ -213,8 +216,12 @@ class StateFinder:
                 self._folder_search(history) if self._is_folder else self._search(copy, history, warned) as search,
                 reporter.waiting(_SEARCHING),
             ):
-                return choose(search)
+                choice = choose(search)
+                if isinstance(search, StateSearch) and search.has_unread_changes:
+                    incomplete.add(copy.source)
+                return choice
 
+        incomplete: set[str] = set()
         copies = copies_of(self._source, self.kube.sources)
         if self._copy_options:  # a copy of a namespace undoes no old deletion that only another repository knows
             copies = copies[:1]
@@ -228,6 +235,9 @@ class StateFinder:
         for warning in answer.warnings:
             reporter.warn(warning)
         choice = answer.choice
+        known = self.kube.sources.copies
+        if not is_certain(choice) and (answer.copy.source in incomplete or (known is not None and known.omissions)):
+            self.kube.sources.on_omission()
         if LIVE in _recent_sources(choice):
             last_minutes.warn_of_expiry()
             if last_minutes.why_unsaved and not self._is_folder and choice.accident is not None:

@@ -49,6 +49,6 @@ def test_the_last_five_of_a_short_schedule_are_a_whole_day() -> None:
 
 def test_a_schedule_that_runs_in_bursts_shows_that() -> None:
     slip = tier_of("* */5 * * *")
-    assert describe_starts(slip, NOW) == "300 a day; next: 15:00, 15:01, 15:02"
+    assert describe_starts(slip, NOW) == "300 a day; next: 15:00, 15:01, 15:02 UTC"
     assert "`0 */5 * * *`" in burst_warning(slip)
     assert [burst_warning(tier_of(schedule)) for schedule in ("0 */5 * * *", "* * * * *", "02:00")] == ["", "", ""]

@@ -11,7 +11,6 @@ import click
 from backstay.cli.grammar import TypedOption, Word
 from backstay.errors.known_values import current_shell
 from backstay.errors.suggest import OWN, Command, suggest
-from backstay.resolve.time_zones import require_zone
 from backstay.runtime.clock import SystemClock
 
 _STATES = frozenset(("--at", "--at-a", "--at-b", "point", "points", "backup", "backups", "hold"))
@@ -26,9 +25,10 @@ _PASSWORD_IN_URL = re.compile(r"(?<=://)[^/@:]*:[^/@]*@")
 
 def require_zones(ctx: click.Context, words: Sequence[Word], written: Sequence[str]) -> None:
     """Raise `USAGE` if a time among the typed `words` is ambiguous. `written` are the parameters that name a path to write."""
-    now = SystemClock().now()
     for value, time in _possible_times(ctx, written):
-        require_zone(time, now, partial(_retyped, ctx, words, value, time))
+        from backstay.resolve.time_zones import require_zone
+
+        require_zone(time, SystemClock().now(), partial(_retyped, ctx, words, value, time))
 
 
 def _possible_times(ctx: click.Context, written: Sequence[str]) -> Iterator[tuple[str, str]]:

@@ -44,6 +44,7 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     `backstay defragment` returns them to the disk.
     """
     from backstay.kube.objects.usage import usage_of
+    from backstay.resolve.point_in_time import state_of_opened
     from backstay.resolve.quota import quota_of
 
     is_default = click.get_current_context().get_parameter_source("limit") is ParameterSource.DEFAULT
@@ -52,6 +53,12 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
         usage, quota = usage_of(objects, limit), quota_of(objects, source, call.environment)
         file_bytes = objects.source.file_size
+        state = state_of_opened(objects)
+    if state is not None and state.is_archived:
+        call.reporting.note(
+            "HISTORY counts every change since the backup, even if etcd has compacted it, and the size of the database file is "
+            "that of the backup"
+        )
     plain = {**_top_plain(usage), "file_bytes": file_bytes, "quota_bytes": quota}
     call.show(
         plain, lambda: f"{_top_text(usage)}\n{_file_text(file_bytes, quota)}\n\n{paragraph(advice(_REMEDY), indent='')}"
