@@ -307,7 +307,7 @@ class Installation(UnitRunner):
         """Let etcd go on from an older backup."""
         self.etcd.stop()
         self.history.data_dir = f"etcd-{backup.id}"
-        self.must("restore", "near", "--at", backup.id, "--to", f"{self.history.data_dir}/")
+        self.must("restore", "near", "--at", backup.id, "--to", f"{self.history.data_dir}/", "--keep-revision")
         self.etcd = self._etcd().start()
 
     def _etcd(self) -> EtcdProcess:
