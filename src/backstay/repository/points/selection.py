@@ -378,14 +378,8 @@ def _in_branch(timeline: Timeline | None, points: Sequence[Manifest], revision: 
     )
 
 
-def _at_revision(repository: Repository, points: Sequence[Manifest], revision: int, timeline: Timeline | None) -> State:
-    """The point with this revision, otherwise the first point whose history contains it, otherwise the moment in the archive.
-
-    Without a `timeline`, only the first of these counts.
-    """
-    known = timeline or Timeline(repository, points)
-    points, locked = _by_key(known, points)
-    found = known.at_revision(revision, points, only_backups=timeline is None)
+def _require_unambiguous(found: Sequence[State], revision: int) -> None:
+    """Raise an error if several of the states that were `found` have this revision."""
     if len({state.point.id for state in found}) < len(found):
         addresses = (fragment("--at {}", state.address(names_file=True)) for state in found)
         raise errors.USAGE.error(
@@ -399,6 +393,17 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
             why=several,
             next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}",
         )
+
+
+def _at_revision(repository: Repository, points: Sequence[Manifest], revision: int, timeline: Timeline | None) -> State:
+    """The point with this revision, otherwise the first point whose history contains it, otherwise the moment in the archive.
+
+    Without a `timeline`, only the first of these counts.
+    """
+    known = timeline or Timeline(repository, points)
+    points, locked = _by_key(known, points)
+    found = known.at_revision(revision, points, only_backups=timeline is None)
+    _require_unambiguous(found, revision)
     if found:
         if (other := of_other_history(points, locked, found[0].point)) is not None:
             purpose = f"check that revision {revision} does not occur twice, before and after a restore"
