@@ -13,7 +13,7 @@ CASES :=
 SUITE = $(RUN) -m tools.run_tests $@ -- $(PYTEST_ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help environment demo docs check test test-integration test-recovery test-endurance test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
+.PHONY: help environment demo docs check test test-integration test-extended test-recovery test-endurance test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
 
 help: ## say what there is
 	@echo "backstay: make TARGET, where TARGET is one of"
@@ -39,6 +39,9 @@ test: environment ## the fast tests, and the main journeys on real etcd (PYTEST_
 	@$(SUITE)
 
 test-integration: environment ## the slow tests: real etcd and storage servers, crashes, faults, the manual, and every release's formats
+	@$(SUITE)
+
+test-extended: environment ## the tests of those two suites that are too expensive for CI
 	@$(SUITE)
 
 test-recovery: environment ## every written scenario of hosts, pods and repairs, with its interruptions

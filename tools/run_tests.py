@@ -21,7 +21,20 @@ from backstay.runtime import native
 from tools.changed_tests import changed_files, unit_tests_of
 from tools.peers import install
 from tools.setup_environment import native_cache
-from tools.suites import CLUSTER, ENDURANCE, INTEGRATION, KUBERNETES, LABS, RECOVERY, RELEASE, SOAK, SUITES, TEST, Suite
+from tools.suites import (
+    CLUSTER,
+    ENDURANCE,
+    EXTENDED,
+    INTEGRATION,
+    KUBERNETES,
+    LABS,
+    RECOVERY,
+    RELEASE,
+    SOAK,
+    SUITES,
+    TEST,
+    Suite,
+)
 
 ROOT = Path(__file__).resolve().parent.parent
 PYTHON = sys.executable
@@ -38,6 +51,7 @@ WHOLE_FILES = (f"-n{3 * CORES}", "--dist=loadfile", "--no-loadscope-reorder")
 SCHEDULING = {
     TEST: (*WHOLE_FILES, f"-n{CORES + 1}"),  # these tests seldom wait
     INTEGRATION: WHOLE_FILES,
+    EXTENDED: WHOLE_FILES,
     RECOVERY: (f"-n{2 * CORES}", "--dist=worksteal"),  # one file would take longer than all others
     SOAK: (f"-n{2 * CORES}", "--dist=load", "--maxschedchunk=1"),  # in the order of the seed
     ENDURANCE: (f"-n{CORES}", "--dist=worksteal", "-v"),

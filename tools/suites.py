@@ -40,9 +40,11 @@ INTEGRATION = Suite(
     folders=(
         "compat", "corrupt", "crash", "docs", "fault", "formats", "linearizability", "model", "parity", "storage",
     ),
-    budget_minutes=25,
+    budget_minutes=15,
     limit_seconds=900,
 )  # fmt: skip
+EXTENDED = Suite(name="test-extended", folders=(), budget_minutes=45, limit_seconds=900)
+"""The tests of the two suites above that are too expensive for CI."""
 RECOVERY = Suite(
     name="test-recovery", folders=("game_day", "outages", "recovery"), budget_minutes=75, limit_seconds=900
 )
@@ -54,10 +56,11 @@ CLUSTER = Suite(name="test-cluster", folders=("cluster",), limit_seconds=3600)
 RELEASE = Suite(name="test-release", folders=("release",))
 
 SUITES = {
-    suite.name: suite for suite in (TEST, INTEGRATION, RECOVERY, SOAK, ENDURANCE, LABS, KUBERNETES, CLUSTER, RELEASE)
+    suite.name: suite
+    for suite in (TEST, INTEGRATION, EXTENDED, RECOVERY, SOAK, ENDURANCE, LABS, KUBERNETES, CLUSTER, RELEASE)
 }
 BY_FOLDER = {folder: suite for suite in SUITES.values() for folder in suite.folders}
-MAIN_SUITES = (TEST, INTEGRATION, RECOVERY)
+MAIN_SUITES = (TEST, INTEGRATION, EXTENDED, RECOVERY)
 """They need neither root nor hours. pytest without `--suite` runs their tests."""
 SLOW = "pytest.mark.slow"
 EVERY_RELEASE = "formats"
@@ -69,6 +72,8 @@ def suites_of(folder: str, markers: Set[str]) -> tuple[Suite, ...]:
     suite = BY_FOLDER[folder]
     if suite in MAIN_SUITES and ("soak" in markers or ("older_etcd" in markers and folder != EVERY_RELEASE)):
         return (SOAK,)
+    if suite in (TEST, INTEGRATION) and "extended" in markers:
+        return (EXTENDED,)
     if suite is TEST and "slow" in markers:
         return (INTEGRATION,)
     if suite in (RECOVERY, LABS) and "integration" in markers:
@@ -78,10 +83,14 @@ def suites_of(folder: str, markers: Set[str]) -> tuple[Suite, ...]:
 
 def folders_to_search(suite: Suite) -> set[str]:
     """The folders that can have a test of `suite`."""
-    others = {SOAK: MAIN_SUITES, INTEGRATION: (TEST, RECOVERY, LABS)}.get(suite, ())
+    others = {SOAK: MAIN_SUITES, INTEGRATION: (TEST, RECOVERY, LABS), EXTENDED: (TEST, INTEGRATION)}.get(suite, ())
     return {folder for each in (suite, *others) for folder in each.folders}
 
 
 def may_have_tests(suite: Suite, folder: str, source: str) -> bool:
     """Whether a file with this source can have a test of `suite`. Each worker would need seconds to import the others."""
-    return suite is not INTEGRATION or folder not in TEST.folders or SLOW in source
+    if suite is EXTENDED:
+        return "pytest.mark.extended" in source
+    if suite is not INTEGRATION or folder in INTEGRATION.folders:
+        return True
+    return SLOW in source if folder in TEST.folders else "integration" in source

@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-recovery, soak]
+        target: [test-extended, test-recovery, soak]
     steps:
       - uses: actions/checkout@v7
         with:

@@ -130,12 +130,10 @@ def test_the_old_kit_cannot_add_a_document_or_change_the_description(copies: Two
 
     description = copies.root / "near/backstay.json"
     description.unlink()
-    description.write_bytes(
-        encode_description(replace(repository.description, encryption=Encryption.PLAINTEXT), old, 2)
-    )
+    description.write_bytes(encode_description(replace(repository.description, encryption=Encryption.PLAINTEXT), old))
     assert copies.hosts.type("backup", "near").status == errors.SIGNATURE_WRONG.exit_status
 
-    description.write_bytes(encode_description(replace(repository.description, root=(old.public, new.public)), old, 2))
+    description.write_bytes(encode_description(replace(repository.description, root=(old.public, new.public)), old))
     last.unlink()
     assert restore_on_a_bare_machine(copies, copies.new_kit) == ROLLED_BACK
 

@@ -16,7 +16,18 @@ from typing import Any
 import pytest
 
 from tests.support.harness import peers
-from tools.suites import BY_FOLDER, MAIN_SUITES, SLOW, SOAK, SUITES, Suite, folders_to_search, may_have_tests, suites_of
+from tools.suites import (
+    BY_FOLDER,
+    EXTENDED,
+    MAIN_SUITES,
+    SLOW,
+    SOAK,
+    SUITES,
+    Suite,
+    folders_to_search,
+    may_have_tests,
+    suites_of,
+)
 
 OWN_SUITE = pytest.StashKey[Suite]()
 DEADLINE = pytest.StashKey[float]()
@@ -78,8 +89,9 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     suite = selected_suite(config)
     selected, deselected = list[pytest.Item](), list[pytest.Item]()
+    cases_in_ci = Counter[str]()
     for item in items:
-        own, *others = _suites_of(item)
+        own, *others = _suites_of(item, cases_in_ci)
         item.stash[OWN_SUITE] = own
         if suite is None:
             is_selected = own in MAIN_SUITES or bool(others)
@@ -106,13 +118,20 @@ def _cases_of_soak(tests: list[pytest.Item], config: pytest.Config) -> list[pyte
     return ordered[first - 1 : last]
 
 
-def _suites_of(item: pytest.Item) -> tuple[Suite, ...]:
+def _suites_of(item: pytest.Item, cases_in_ci: Counter[str]) -> tuple[Suite, ...]:
+    """Return the suites of a test case. `cases_in_ci` counts the cases of each function that `extended(after=N)` leaves in CI."""
     folder = folder_of(item.path, item.config)
     if folder not in BY_FOLDER:
         raise pytest.UsageError(f"{item.nodeid} is in no suite: add its folder to tools/suites.py")
     if item.get_closest_marker("slow") and SLOW not in item.path.read_text("utf-8"):
         raise pytest.UsageError(f"{item.nodeid} is in no suite: write {SLOW} in its own file")
-    return suites_of(folder, {marker.name for marker in item.iter_markers()})
+    markers = {marker.name for marker in item.iter_markers()}
+    suites = suites_of(folder, markers)
+    function = item.nodeid.partition("[")[0]
+    if suites == (EXTENDED,) and cases_in_ci[function] < item.get_closest_marker("extended").kwargs.get("after", 0):
+        cases_in_ci[function] += 1
+        return suites_of(folder, markers - {"extended"})
+    return suites
 
 
 def _is_sampled(item: pytest.Item) -> bool:

@@ -11,7 +11,19 @@ from pathlib import Path
 import pytest
 
 from tools.run_tests import SCHEDULING
-from tools.suites import BY_FOLDER, INTEGRATION, LABS, RECOVERY, SOAK, SUITES, TEST, Suite, folders_to_search, suites_of
+from tools.suites import (
+    BY_FOLDER,
+    EXTENDED,
+    INTEGRATION,
+    LABS,
+    RECOVERY,
+    SOAK,
+    SUITES,
+    TEST,
+    Suite,
+    folders_to_search,
+    suites_of,
+)
 
 ROOT = Path(__file__).parents[3]
 PAGE = (ROOT / "tests/README.md").read_text(encoding="utf-8")
@@ -53,6 +65,9 @@ def test_a_suite_has_its_command_and_something_runs_it(suite: Suite) -> None:
         ("unit", {"slow"}, (INTEGRATION,)),
         ("unit", {"slow", "soak"}, (SOAK,)),
         ("unit", {"soak"}, (SOAK,)),
+        ("unit", {"slow", "extended"}, (EXTENDED,)),
+        ("compat", {"extended"}, (EXTENDED,)),
+        ("compat", {"extended", "soak"}, (SOAK,)),
         ("compat", {"older_etcd"}, (SOAK,)),
         ("formats", {"older_etcd"}, (INTEGRATION,)),
         ("formats", {"soak"}, (SOAK,)),
@@ -84,6 +99,14 @@ def test_a_slow_test_moves_to_the_integration_suite(suite: str, test: str, tmp_p
     text = "import pytest\ndef test_fast(): pass\n@pytest.mark.slow\ndef test_slow(): pass"
     done = run_pytest(tmp_path, {"tests/unit/test_it.py": text}, f"--suite={suite}")
     assert re.findall(r"::(\w+) PASSED", done.stdout) == [test]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("suite", "cases"), [("test-integration", range(2)), ("test-extended", range(2, 20))])
+def test_only_the_first_cases_of_an_extended_test_stay_in_ci(suite: str, cases: range, tmp_path: Path) -> None:
+    text = TWENTY_CASES.replace("def test_case", "@pytest.mark.extended(after=2)\ndef test_case")
+    done = run_pytest(tmp_path, {"tests/compat/test_it.py": text}, f"--suite={suite}")
+    assert re.findall(r"test_case\[(\d+)\] PASSED", done.stdout) == list(map(str, cases))
 
 
 @pytest.mark.slow
