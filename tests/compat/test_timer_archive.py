@@ -153,7 +153,7 @@ def test_a_time_between_two_runs_gives_the_run_before_it_and_says_so(day: Day) -
     day.tick(count=2)
     between = day.hosts.now() + timedelta(minutes=1)
     day.tick(count=2, minutes=4)
-    for written in (f"{between:%Y-%m-%dT%H:%M}", f"{between:%Y-%m-%dT%H:%M:%S}"):
+    for written in (f"{between:%Y-%m-%dT%H:%M}Z", f"{between:%Y-%m-%dT%H:%M:%S}Z"):
         said = day.hosts.type("restore", "--at", written, "--to", f"{len(written)}.db", "-o", "json")
         assert (said.status, json.loads(said.out)["revision"]) == (0, day.revisions[1])
         assert "the last known moment before" in said.err
