@@ -19,7 +19,7 @@ from tests.support.samples import kubernetes_cases
 
 pytestmark = pytest.mark.slow
 
-NOT_SEARCHED = "the values of Secrets were not searched; to search them, add --show-secrets\n"
+NOT_SEARCHED = "the values of Secrets were not searched; to search them, remove --skip-secrets\n"
 
 
 @pytest.fixture(scope="module")
@@ -107,7 +107,7 @@ def test_a_text_is_found_wherever_it_stands(shell: Shell) -> None:
         ("prioritylevelconfigurations", "metadata.name"),
     }
     assert shell.json("search", "flowschemas", "ORCHID-QUEUE", "--ignore-case")
-    assert shell.text("search", "no-such-text-anywhere", status=1) == NOT_SEARCHED
+    assert shell.text("search", "no-such-text-anywhere", status=1) == "no object matches\n"
 
 
 def test_labels_fields_and_paths_are_found(shell: Shell) -> None:
@@ -120,14 +120,15 @@ def test_labels_fields_and_paths_are_found(shell: Shell) -> None:
     assert "the command needs one text to search for" in shell.text("search", status=2)
 
 
-def test_a_search_neither_finds_nor_shows_what_a_secret_holds(shell: Shell) -> None:
+def test_a_search_finds_but_does_not_show_what_a_secret_holds(shell: Shell) -> None:
     value = next(
         each["data"]["pass"] for each in cluster("k1.37.2").objects["secrets"] if each["metadata"]["name"] == "opaque"
     )
-    assert shell.text("search", value, status=1) == NOT_SEARCHED
+    assert shell.text("search", value, "--skip-secrets", status=1) == NOT_SEARCHED
+    assert value not in shell.text("search", value)
     assert shell.json("search", value, "--show-secrets")[0]["path"] == "data.pass"
     plain = base64.b64decode(value).decode()
-    assert shell.text("search", plain, status=1) == NOT_SEARCHED
+    assert {(hit["path"], hit["value"]) for hit in shell.json("search", plain)} == {("data.pass", "<redacted>")}
     assert shell.json("search", plain[1:], "--show-secrets")[0]["value"] == value
     assert "no object matches" in shell.text("search", "no-such-text-anywhere", "--show-secrets", status=1)
     found = shell.text("search", "secrets", "--jsonpath", ".data", "-n", "production")

@@ -6,9 +6,7 @@ import io
 import json
 import os
 import re
-import shlex
 import shutil
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -26,85 +24,11 @@ from backstay.runtime import machine
 from tests.support.commands.keyboard import Keyboard
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
-from tests.support.kubernetes.small_api_server import SmallApiServer, small_api_server
-from tests.support.kubernetes.small_cluster import HIGH, ROOT, SHOP, Json, key_of, made, put_all
+from tests.support.kubernetes.small_cluster import DEFINITION, HIGH, ORDER, ROOT, SHOP, Json, key_of, made, put_all
+from tests.support.kubernetes.working_day import DNS, LEDGER, PAY, SETTINGS, TODAY, Day, command_in
+from tests.support.kubernetes.working_day import day as day
 
 pytestmark = pytest.mark.slow
-
-SETTINGS = made("ConfigMap", "settings", data={"v": "night"})
-TODAY = made("Secret", "made-today", data={"a": "Yg=="})
-PAY, LEDGER = made("Namespace", "pay"), made("ConfigMap", "ledger", namespace="pay")
-DNS = made("ConfigMap", "dns", namespace="kube-system")
-
-
-class Day:
-    """A cluster with last night's backup in the repository `near`, and two changes since."""
-
-    def __init__(
-        self, directory: Path, etcd: EtcdProcess, server: SmallApiServer, capsys: pytest.CaptureFixture[str]
-    ) -> None:
-        self.etcd, self.server, self._directory, self._capsys = etcd, server, directory, capsys
-        self.environment = {
-            "BACKSTAY_STATE_DIR": str(directory / "state"),
-            "BACKSTAY_ENDPOINTS": etcd.endpoint,
-            "KUBECONFIG": str(server.kubeconfig),
-        }
-        put_all(etcd, ROOT, SHOP, SETTINGS, PAY, LEDGER, DNS, HIGH)
-        (directory / "files").mkdir()
-        self.run("init near --new-identity key --recovery-kit kit")
-        self.run("backup near")
-        self.run("snapshot save files/night.db")
-        put_all(etcd, TODAY, {**SETTINGS, "data": {"v": "today"}})
-        self.compact()
-
-    def run(self, line: str, *statuses: int) -> Any:
-        words = shlex.split(line.removeprefix("sudo ").removeprefix("backstay "))
-        status = run([*words, "-o", "json"], self.environment)
-        out, self.said = self._capsys.readouterr()
-        assert status in (statuses or (0,)), self.said
-        return json.loads(out or "{}")
-
-    def restore(self, words: str = "near -n shop", *statuses: int) -> Any:
-        return self.run(f"kube restore {words} --wait 0s -y", *statuses)
-
-    def delete(self, *objects: Json) -> None:
-        with connect(self.etcd.endpoint) as client:
-            for each in objects:
-                client.delete(key_of(each))
-
-    def compact(self) -> None:
-        with connect(self.etcd.endpoint) as client:
-            self.etcd.etcdctl("compact", str(client.put("compact_rev_key", "")))
-
-    @property
-    def has_todays_work(self) -> bool:
-        settings = self.server.find("configmap", "settings", "shop") or {}
-        return settings.get("data") == {"v": "today"} and self.server.find("secret", "made-today", "shop") is not None
-
-    @property
-    def extra_backups(self) -> int:
-        return len(list(self._directory.glob("near/manifests/*/*"))) - 1
-
-    def edit(self, **data: str) -> None:
-        put_all(self.etcd, {**SETTINGS, "data": data})
-
-    @property
-    def settings(self) -> Any:
-        return (self.server.find("configmap", "settings", "shop") or {})["data"]
-
-
-@pytest.fixture
-def day(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Iterator[Day]:
-    monkeypatch.chdir(tmp_path)
-    with (
-        EtcdProcess(peers.newest(), tmp_path / "data") as etcd,
-        small_api_server(etcd.endpoint, tmp_path / "kubeconfig") as server,
-    ):
-        yield Day(tmp_path, etcd, server, capsys)
-
-
-def command_in(text: str) -> str:
-    return str(re.findall(r"`([^`]+)`", text)[0])
 
 
 @pytest.mark.parametrize("source", ["near", "files"])
@@ -327,14 +251,19 @@ ON_TERMINAL = ["kube", "restore", "near", "-n", "shop", "--wait", "0s"]
 
 
 def lose_in_every_scope(day: Day) -> None:
-    """The accident begins outside of the namespace, and a tool creates one object again."""
+    """The incident begins with an object that the namespace refers to, and a tool creates one object again."""
+    put_all(
+        day.etcd,
+        DEFINITION,
+        {**ORDER, "spec": {"ledgerRef": {"kind": "ConfigMap", "namespace": "pay", "name": "ledger"}}},
+    )
     day.delete(HIGH, LEDGER, PAY, SETTINGS, TODAY)
     put_all(day.etcd, made("ConfigMap", "settings", data={"v": "empty"}, metadata={"uid": "new"}))
 
 
 @pytest.mark.parametrize(
     ("answer", "status", "last_line"),
-    [("a", 0, "5 objects are back"), ("?\nm", 0, "Not restored: "), ("", 130, "Nothing was changed.")],
+    [("a", 0, "4 objects are back"), ("y\nm", 0, "Not restored: "), ("", 130, "Nothing was changed.")],
 )
 def test_a_person_takes_the_whole_accident_or_the_selection_or_nothing(
     day: Day, answer: str, status: int, last_line: str, capsys: pytest.CaptureFixture[str]
@@ -348,7 +277,8 @@ def test_a_person_takes_the_whole_accident_or_the_selection_or_nothing(
     assert "Error" not in err and last_line in err.splitlines()[-1], err
     assert (out + err).count("kube-restore/") == (answer == "a"), "the way back is printed once"
     assert bool(day.server.find("secret", "made-today", "shop")) == bool(answer)
-    assert bool(day.server.find("priorityclass", "high")) == day.has_todays_work == (answer == "a")
+    assert bool(day.server.find("configmap", "ledger", "pay")) == day.has_todays_work == (answer == "a")
+    assert not day.server.find("priorityclass", "high"), "nothing in the selection refers to it"
 
 
 @pytest.mark.parametrize("names_state", [False, True])
@@ -356,10 +286,10 @@ def test_a_script_keeps_its_selection_and_gets_one_command_for_the_whole(day: Da
     lose_in_every_scope(day)
     plan = day.restore("near -n shop --dry-run", 3)
     report = day.restore("near -n shop" + f" --at {plan['at']}" * names_state, 3)
-    assert day.settings == {"v": "empty"} and not day.server.find("priorityclass", "high")
-    assert "priorityclasses" in plan["wholeCommand"] and report["replaceCommand"] == report["wholeCommand"]
+    assert day.settings == {"v": "empty"} and not day.server.find("configmap", "ledger", "pay")
+    assert "configmaps/pay/ledger" in plan["wholeCommand"] and report["replaceCommand"] == report["wholeCommand"]
     day.run(f"{report['wholeCommand']} --wait 0s -y")
-    assert day.has_todays_work and day.server.find("priorityclass", "high")
+    assert day.has_todays_work and not day.server.find("priorityclass", "high")
     assert day.server.find("configmap", "ledger", "pay")
 
 

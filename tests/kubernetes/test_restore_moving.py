@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import itertools
 import re
+import subprocess
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +19,7 @@ import yaml
 from backstay.kube.restore.executor import carry_out
 from tests.support.commands.keyboard import Keyboard
 from tests.support.faults.cut_connection import CutConnection
+from tests.support.harness import peers
 from tests.support.harness.peers import Tool
 from tests.support.hosts.kubelet import PKI
 from tests.support.kubernetes.kubernetes_api import KubernetesApi
@@ -49,6 +51,7 @@ pytestmark = pytest.mark.timeout(600)
 
 ACCIDENTS = ("claim", "statefulset", "namespace", "definition", "prune")
 CASES = ["-".join(case) for case in itertools.product(ACCIDENTS, ("soon", "racing", "late"), POLICIES, BINDINGS)]
+RBAC = "rbac.authorization.k8s.io"
 KEEP = {"helm.sh/resource-policy": "keep"}
 
 
@@ -258,7 +261,13 @@ def test_only_a_person_at_a_terminal_allows_a_removal_and_is_asked_once(app: App
     assert (app.paste(result.way_back).status, app.volumes()) == (0, new), app.transcript.read_text()
 
 
-def on_terminal(app: Application, *words: str, answer: str = "y") -> Screen:
+def role_binding(kind: str, name: str, app: Application, subject: dict[str, str]) -> dict[str, Any]:
+    """Return a binding of the ClusterRole that has the name of the application's namespace."""
+    role = {"apiGroup": RBAC, "kind": "ClusterRole", "name": app.namespace}
+    return made(f"{RBAC}/v1", kind, name, {"namespace": app.namespace}, roleRef=role, subjects=[subject])
+
+
+def on_terminal(app: Application, *words: str, answer: str = "a") -> Screen:
     """A second question would find the input at its end."""
     with mock.patch("sys.stdin", Keyboard(f"{answer}\n")):
         return app.restore(*words)
@@ -266,10 +275,12 @@ def on_terminal(app: Application, *words: str, answer: str = "y") -> Screen:
 
 @pytest.mark.parametrize("case", [case for case in CASES if "-racing-" not in case and "-Retain-" in case])
 def test_one_command_and_one_answer_bring_back_all_that_is_saved(app: Application, case: str) -> None:
-    """With a cluster-wide object in the accident, and a load balancer that the GitOps tool creates again."""
+    """With a ClusterRole that a RoleBinding of the namespace refers to, and a load balancer that the GitOps tool creates again."""
     accident, noticed, policy, binding = case.split("-")
     role = ("clusterroles.rbac.authorization.k8s.io", "", app.namespace)
     app.cluster.create(made("rbac.authorization.k8s.io/v1", "ClusterRole", app.namespace))
+    app.cluster.create(made("v1", "Namespace", app.namespace))
+    app.cluster.create(role_binding("RoleBinding", "reader", app, {"kind": "User", "name": "auditor"}))
     app.install(policy, binding, service_type="LoadBalancer")
     before, old = contents(app), app.volumes()
     app.cluster.delete(role)
@@ -284,6 +295,90 @@ def test_one_command_and_one_answer_bring_back_all_that_is_saved(app: Applicatio
     assert app.volumes() == old, screen.text
     if (accident, noticed) == ("definition", "late"):
         app.cluster.change(DEFINITION, lambda found: found["metadata"].pop("annotations"))
+
+
+def test_a_namespace_comes_back_without_the_access_that_was_revoked_seconds_earlier(app: Application) -> None:
+    place = {"namespace": app.namespace}
+    account = {"kind": "ServiceAccount", "name": "deployer", **place}
+    for obj in (
+        made("v1", "Namespace", app.namespace),
+        made(f"{RBAC}/v1", "ClusterRole", app.namespace),
+        made("v1", "ServiceAccount", "deployer", place),
+        made("v1", "Secret", "leaked", place, stringData={"token": "old"}),
+        role_binding("ClusterRoleBinding", app.namespace, app, account),
+        role_binding("RoleBinding", "leaver", app, {"kind": "User", "name": "leaver"}),
+        role_binding("RoleBinding", "auditor", app, {"kind": "User", "name": "auditor"}),
+    ):
+        app.cluster.create(obj)
+    app.install()
+    before, old = contents(app), app.volumes()
+    role = (f"clusterroles.{RBAC}", "", app.namespace)
+    revoked = [
+        (f"clusterrolebindings.{RBAC}", "", app.namespace),
+        app.name(f"rolebindings.{RBAC}/leaver"),
+        app.name("secrets/leaked"),
+    ]
+    app.cluster.delete(*revoked)
+    app.delete(f"namespaces/{app.namespace}")
+    app.cluster.delete(role)
+    wait_for(lambda: not app.find(f"namespaces/{app.namespace}"), "the namespace is not deleted")
+
+    screen = on_terminal(app, "--wait", "30s")
+    assert (screen.status, contents(app)) == (0, before), screen.text
+    app.wait_until_running()
+    assert app.volumes() == old, screen.text
+    assert app.cluster.find(role) and app.find(f"rolebindings.{RBAC}/auditor") and app.find("serviceaccounts/deployer")
+    assert not any(map(app.cluster.find, revoked)), screen.text
+
+
+def test_an_uninstalled_release_comes_back_with_its_permissions_and_its_tls_secret(
+    app: Application, tmp_path: Path
+) -> None:
+    place = {"namespace": app.namespace}
+    workload = selecting("web")
+    workload["template"]["spec"] = {**workload["template"]["spec"], "serviceAccountName": "web"}
+    rule = {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]}
+    manifests = [
+        made("v1", "ServiceAccount", "web", place),
+        made(f"{RBAC}/v1", "Role", "web", place, rules=[rule]),
+        made(
+            f"{RBAC}/v1",
+            "RoleBinding",
+            "web",
+            place,
+            roleRef={"apiGroup": RBAC, "kind": "Role", "name": "web"},
+            subjects=[{"kind": "ServiceAccount", "name": "web", **place}],
+        ),
+        made("v1", "Secret", "tls", place, type="kubernetes.io/tls", stringData={"tls.crt": "c", "tls.key": "k"}),
+        made("apps/v1", "Deployment", "web", place, spec=workload),
+    ]
+    chart = tmp_path / "chart"
+    (chart / "templates").mkdir(parents=True)
+    (chart / "Chart.yaml").write_text(yaml.safe_dump({"apiVersion": "v2", "name": "web", "version": "1.0.0"}))
+    (chart / "templates/all.yaml").write_text(yaml.safe_dump_all(manifests))
+
+    def helm(*words: str | Path) -> None:
+        command = [peers.tool("helm").program, *words, "-n", app.namespace, "--kubeconfig", app.cluster.kubeconfig]
+        subprocess.run(command, env={"HOME": str(tmp_path)}, check=True, capture_output=True)
+
+    app.install()
+    helm("install", "web", chart)
+    app.back_up()
+    helm("uninstall", "web")
+    app.delete(f"namespaces/{app.namespace}")
+    wait_for(lambda: not app.find(f"namespaces/{app.namespace}"), "the namespace is not deleted")
+
+    screen = app.restore("--yes", "--wait", "60s")
+    assert screen.status == 0, screen.text
+    names = (
+        "serviceaccounts/web",
+        f"roles.{RBAC}/web",
+        f"rolebindings.{RBAC}/web",
+        "secrets/tls",
+        "deployments.apps/web",
+    )
+    assert all(map(app.find, names)), screen.text
+    helm("upgrade", "web", chart)
 
 
 def test_one_answer_brings_back_the_old_volumes_with_their_password(app: Application) -> None:

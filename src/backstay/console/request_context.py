@@ -275,7 +275,9 @@ class Visit:
         )
         hides = words[:1] == ("get",) or (words[0] == "kube" and words[1] in _HIDING)
         shown = ("--show-secrets",) if self.site.show_secrets and hides else ()
-        return (*words, *cluster, *self.dataset.options.of(words), *shown)
+        # A visitor who can search the values of Secrets can guess them character by character.
+        skipped = ("--skip-secrets",) if words[:2] == ("kube", "search") and not self.site.show_secrets else ()
+        return (*words, *cluster, *self.dataset.options.of(words), *shown, *skipped)
 
     def page(
         self,

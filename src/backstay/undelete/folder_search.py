@@ -16,6 +16,7 @@ from backstay.backups.plain.file_names import record_name
 from backstay.backups.plain.metadata_file import is_extra
 from backstay.kube.history.accidents import Accident, accidents
 from backstay.kube.history.losses import Loss, Losses, Present, Scope
+from backstay.kube.history.revocations import revoked_before
 from backstay.kube.history.whole_state import Gap, StateChoice, WholeState
 from backstay.kube.objects import Objects
 from backstay.resolve.legacy_history import modification_time
@@ -86,6 +87,10 @@ class FolderSearch(Closing):
                     newest_revision = file.objects.revision
         return newest
 
+    def choose_for_comparison(self, scope: Scope, present: Present) -> StateChoice:
+        """Like `choose`. Without a deletion, that is the last scheduled file, which already shows the changes since."""
+        return self.choose(scope, present)
+
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
         """As `choose`, but the search ends at the newest file if that has `scope`: a copy undoes no old deletion."""
         if Losses(self._newest.objects, scope).has_scope():
@@ -118,6 +123,7 @@ class FolderSearch(Closing):
             accident_time=accident.time,
             recent_source="" if is_file else self._recent.source_of(first),
             gap=self._gap_after(first.losses, file) if first.is_in_gap else None,
+            revoked=revoked_before(accident),
             newer=self._recent.lost_objects(accident.newer_versions(), _name),
         )
 

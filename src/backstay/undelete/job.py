@@ -15,10 +15,12 @@ from backstay.errors.suggest import advice, fragment
 from backstay.kube.api_server import ApiServer, Served, read_access
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from backstay.kube.api_server.watchdog import WatchedApiServer
+from backstay.kube.export.references import Reference
 from backstay.kube.patches.patch_file import Patch, read_patches
 from backstay.kube.resource_arguments import warn_if_absent
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.namespace_copy import NamespaceCopy
+from backstay.kube.restore.related_objects import referred_objects
 from backstay.kube.restore.restore import Restore
 from backstay.kube.restore.steps import Action, Plan, Step
 from backstay.kube.safe_access import text
@@ -134,7 +136,7 @@ class RestoreJob:
                 self.whole = self._plan_whole(plan, wider)
         if any(map(_is_untouched_claim, plan.of(Action.KEEP))):
             self._reporter.note("the PersistentVolumeClaim still has its volume; etcd does not store the files in it")
-        if not plan.changes_cluster and plan.is_complete and not plan.outside:
+        if not plan.changes_cluster and plan.is_complete and not (plan.outside or plan.unrelated):
             self._note_period()
         return plan
 
@@ -189,7 +191,9 @@ class RestoreJob:
             return self._finder.as_typed()
         if self._request.into_other_cluster:
             return self._finder.newest()
-        return opened.enter_context(self._finder.for_restore(self._request.scope, self._living.present))
+        return opened.enter_context(
+            self._finder.for_restore(self._request.scope, self._living.present, self._request.selection)
+        )
 
     def _open(self, choice: ChosenState) -> OpenState:
         sources = choice.kube.with_other(choice.source, self._request.missing_in, self._reporter)
@@ -198,14 +202,17 @@ class RestoreJob:
         return OpenState(objects=objects, later=later, name=name, choice=choice)
 
     def _widen(self, plan: Plan) -> SelectionRestore | None:
-        """Record in `plan` what else the accident has taken, and make its printed commands cover that too."""
+        """Record in `plan` what else was deleted, and extend its printed commands to the objects that the selection refers to."""
         plan.outside = []
+        plan.unrelated = []
         plan.whole_command = ""
         accident = self.choice.whole_accident
         if accident is None or not may_widen(self._request):
             return None
         try:
-            if not (outside := self._restore.outside_objects(plan, accident)):
+            plan.unrelated = self._restore.outside_objects(plan, accident)
+            selected = (step.stored for step in plan.steps if not step.is_left_out)
+            if not (outside := referred_objects(selected, plan.unrelated)):
                 return None
             state = self.state
             if not has_all(state.objects, outside):  # the accident has begun outside of the selection
@@ -221,10 +228,12 @@ class RestoreJob:
         if not (beyond := steps_beyond(plan, whole)) or not covers(whole, plan):
             return None
         plan.outside = beyond
+        planned = {step.reference for step in whole.steps if not step.is_withheld}
+        plan.unrelated = [obj for obj in plan.unrelated if Reference.to(obj.identity) not in planned]
         plan.whole_command = whole.next_command or restore.same_command
         if plan.next_command:
             plan.next_command = plan.whole_command
-        if plan.other_losses is not None:
+        if plan.other_losses is not None and not plan.unrelated:
             plan.other_losses = plan.other_losses._replace(command=plan.whole_command)
         return selection
 
@@ -235,6 +244,7 @@ class RestoreJob:
         restore = selection.new_restore()
         plan = restore.plan(takes_all=True)
         plan.outside = steps_beyond(named, plan) if wider else []
+        plan.unrelated = named.unrelated
         return Planned(selection, restore, plan) if plan.changes_cluster else None
 
     def _note_period(self) -> None:

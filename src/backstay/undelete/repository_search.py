@@ -32,6 +32,7 @@ from backstay.errors.suggest import fragment
 from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents, deletions_around
 from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
+from backstay.kube.history.revocations import revoked_before
 from backstay.kube.history.whole_state import Gap, LostObjects, StateChoice, Version, WholeState
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.repository.archive.timeline import State, Timeline
@@ -110,6 +111,24 @@ class StateSearch:
         has_passed_it = first.revision >= self._timeline.facts(points[-1]).revision
         reaches_present = self._recent.continues(newest)
         return replace(choice, is_after_last_backup=is_in_last and has_passed_it, reaches_present=reaches_present)
+
+    def choose_for_comparison(self, scope: Scope, present: Present) -> StateChoice:
+        """Like `choose`, but if nothing was deleted, choose a state that is old enough to show what was changed or created.
+
+        That is the last backup if it precedes the last edit, otherwise the state before that edit, and without any edit the oldest
+        backup that was searched.
+        """
+        choice = self.choose(scope, present)
+        if choice.accident is not None:
+            return choice
+        edit = next(self.accidents(replace(scope, with_edits=True), present, ()), None)
+        if edit is not None and self.backups_since(edit.first):
+            return StateChoice(likely=self.state_before(edit), accident=edit)
+        readable = self._timeline.points[len(self._behind_horizon) :]
+        regular = [point for point in readable if point.id not in self._extra]
+        backup = regular[-1] if edit is not None and regular else readable[0]
+        state = WholeState(at=backup.id, time=None, backup_time=backup.time, gap=choice.likely.gap)
+        return replace(choice, likely=state, read_since=backup.time)
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
         """As `choose`, but the search ends at the newest stored state if that has `scope`: a copy undoes no old deletion."""
@@ -314,6 +333,7 @@ class StateSearch:
         end = self._ends[first.losses]
         time = first.time if end.window is not None and first.revision > end.window.start else None
         is_recent = first.revision != self._timeline.facts(end.point).revision or self._recent.is_own(first.losses)
+        nearby = self._deletions_around(accident)
         return WholeState(
             at=self._name_before(first),
             time=time,
@@ -323,7 +343,8 @@ class StateSearch:
             earlier=self._earlier_changes(accident),
             recent_source=self._recent.source_of(first) if is_recent else "",
             gap=self._gap_after(first.losses) if first.is_in_gap else None,
-            whole_accident=self._whole_accident(accident),
+            whole_accident=None if nearby is None else self._lost_objects(nearby, first.losses),
+            revoked=revoked_before(accident, nearby or ()),
             newer=self._recent.lost_objects(accident.newer_versions(), self._name_before),
         )
 
@@ -340,14 +361,17 @@ class StateSearch:
             return Gap(since=since, why=self._history.why_missing)
         return Gap(since=since, until=later.time, why=COMPACTED if later.id in self._extra else "no backup has them")
 
-    def _whole_accident(self, accident: Accident) -> LostObjects | None:
+    def _deletions_around(self, accident: Accident) -> list[Loss] | None:
+        """Return the deletions in any namespace at the time of `accident`, or None if no history has them."""
         losses = accident.first.losses
         start = self._start_of(losses)
         if accident.first.is_in_gap or losses is not accident.last.losses or start is None:
             return None
         end = self._ends[losses]
         everywhere = (_timed(loss, end.window) for loss in losses.everywhere().after(start))
-        deletions = deletions_around(accident, everywhere)
+        return deletions_around(accident, everywhere)
+
+    def _lost_objects(self, deletions: Sequence[Loss], losses: Losses) -> LostObjects:
         return self._recent.lost_objects(deletions, lambda loss: self._name_in(losses, loss.revision)) or LostObjects()
 
     def _name_before(self, loss: Loss) -> str:

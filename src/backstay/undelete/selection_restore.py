@@ -72,6 +72,7 @@ class SelectionRestore:
             not_copied=self.copy.left_out if self.copy else (),
             named_types=frozenset(resource.group_resource for resource in types),
             with_volumes=request.with_volumes,
+            revoked=state.choice.revoked,
         )
         self._overwritten = single | whole_types
 

@@ -10,6 +10,7 @@ from functools import partial
 
 from backstay import errors
 from backstay.errors.suggest import NO_COMMAND, Command, advice, arguments, fragment, options
+from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Reach
 from backstay.kube.history.edits import last_write
 from backstay.kube.history.losses import Present, Scope
@@ -55,6 +56,8 @@ class ChosenState:
     """What the accident after this state has deleted in any scope; None if no history tells that."""
     reach: Reach | None = None
     """Of the accident after this state; None if no search has found one."""
+    revoked: frozenset[Reference] = frozenset()
+    """As in `WholeState`."""
     period: str = ""
     """What the search has read, as a sentence."""
     is_certain: bool = False
@@ -104,13 +107,16 @@ class StateFinder:
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
         """The state before the last accident in `scope`, for a command that changes nothing in the cluster."""
         self._last_minutes.catch_up(present)
-        answer = self._choose(present, lambda search: search.choose(scope, present))
+        answer = self._choose(present, lambda search: search.choose_for_comparison(scope, present))
         _warn_of_other_states(answer.choice, self._caller.reporter)
         return self._with_accident(answer, answer.choice.likely)
 
     @contextmanager
-    def for_restore(self, scope: Scope, present: Present) -> Iterator[ChosenState]:
-        """The state before the last accident in `scope`, unless the user has named one. Raises `SourceUnclear`."""
+    def for_restore(self, scope: Scope, present: Present, selection: Command) -> Iterator[ChosenState]:
+        """The state before the last accident in `scope`, unless the user has named one. Raises `SourceUnclear`.
+
+        `selection` has the words of the user's command that select objects.
+        """
 
         def choose(search: StateSearch | FolderSearch) -> StateChoice:
             if self._copy_options:
@@ -121,7 +127,8 @@ class StateFinder:
             if self.has_choice:
                 self._secure_history(present, kept)
                 answer = self._choose(present, choose)
-                yield self._with_accident(answer, _ask_for_state(answer.choice, self._caller))
+                command = partial(self._command_for, answer.copy, selection)
+                yield self._with_accident(answer, _ask_for_state(answer.choice, self._caller, command))
                 return
             if self._is_only_in_etcd():
                 self._secure_history(present, kept)
@@ -166,10 +173,20 @@ class StateFinder:
         except errors.BackstayError as problem:  # the user has named the state, and needs no search
             tell_detail(f"the accident after this state is unknown: {problem.what}")
             return typed
+        for state in (choice.likely, *choice.alternatives, *choice.other_versions):
+            if state.accident and _is_state_before(state, at):
+                typed = replace(typed, revoked=state.revoked)
+                break
         # A later backup may have taken the state over, which gives it another name.
         if choice.accident is None or not is_same_revision(choice.likely.at, at):
             return typed
         return replace(typed, whole_accident=choice.likely.whole_accident, reach=choice.accident.reach)
+
+    def _command_for(self, copy: Copy, selection: Command, state: WholeState) -> Command:
+        """Return the command that restores `selection` from `state`."""
+        source = (state.recent_source or state.file) if self._is_folder else copy.source
+        restore = self._caller.restore_command(source, state.at, needs_etcd=True)
+        return fragment("{}{}{}", restore, self._cluster_options, selection)
 
     def _is_only_in_etcd(self) -> bool:
         """`kube lost` and dry runs print the names of states that only the running etcd has."""
@@ -254,6 +271,7 @@ class StateFinder:
             self._use(answer.copy, state),
             whole_accident=state.whole_accident,
             reach=reach,
+            revoked=state.revoked,
             period=period,
             is_certain=is_certain(choice),
         )
@@ -303,6 +321,12 @@ class StateFinder:
             yield advice("this state lacks the last version of {}; to get it, run `{}` afterwards", names, command)
 
 
+def _is_state_before(state: WholeState, at: str) -> bool:
+    """Check whether `at` selects `state`, or the state before the first deletion around the same incident."""
+    names = (state.at, state.whole_accident.at if state.whole_accident else "")
+    return any(is_same_revision(name, at) for name in names if name)
+
+
 def _recent_sources(choice: StateChoice) -> set[str]:
     states = (choice.likely, *choice.alternatives, *choice.other_versions)
     return {one.recent_source for state in states for one in (state, state.newer, *state.passed_over) if one}
@@ -323,7 +347,7 @@ def _warn_of_other_states(choice: StateChoice, reporting: Reporter) -> None:
         reporting.warn("\n  ".join([f"{_question(choice)}; --at chooses one of these states:", *lines]))
 
 
-def _ask_for_state(choice: StateChoice, caller: Caller) -> WholeState:
+def _ask_for_state(choice: StateChoice, caller: Caller, command: Callable[[WholeState], Command]) -> WholeState:
     """The state to restore. Raises `SourceUnclear` if nobody can answer; a dry run only warns."""
     _warn_if_unsearched(choice, caller.reporter)
     lines, question = [_describe(state) for state in choice.alternatives], _question(choice)
@@ -338,7 +362,11 @@ def _ask_for_state(choice: StateChoice, caller: Caller) -> WholeState:
         raise errors.SourceUnclear(
             question,
             why="\n".join(lines),
-            next_step="repeat the command with one of these states; --dry-run shows what it would change",
+            next_step=advice(
+                "run the command for the state that you want; --dry-run shows what it would change:"
+                + "\n`{}`" * len(lines),
+                *map(command, choice.alternatives),
+            ),
         )
     return choice.alternatives[caller.choose(question, lines)]
 

@@ -1,4 +1,4 @@
-"""Widens a request to its whole accident. Half of it can do harm: an operator replaces what a restored object refers to.
+"""Widens a request to the deleted objects that it refers to. Without them, an operator would create empty replacements.
 
 The wider request is an ordinary one. So the plan on a terminal and the command that is printed for a script are the same.
 """
@@ -79,6 +79,7 @@ def _open_steps(plan: Plan) -> list[Step]:
     return [
         step
         for step in plan.steps
+        if not step.is_withheld
         if step.problem
         or step.reference in in_the_way
         or (step.action not in (Action.KEEP, Action.LEAVE) and not step.is_done)

@@ -13,6 +13,7 @@ from backstay.kube.values import Identity, JsonObject
 
 _CONTROLLER = re.compile(r"kube(let|-apiserver|-scheduler)|k3s|keda|cert-manager.*|(.*-)?(controller|operator|manager)")
 _DELIVERY_TOOLS = (*gitops.MANAGERS, "helm-controller")
+_BOUND_BY_CONTROLLER = ("persistentvolumeclaims", "persistentvolumes")
 
 
 def is_edit(identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext) -> bool:
@@ -26,6 +27,17 @@ def is_edit(identity: Identity, before: JsonObject, after: JsonObject, context: 
     if not writes and [field.path for field in fields] == ["spec.replicas"]:
         writes = {write for write in _writes(after) if write[1] == "scale"}  # these entries have no time
     return not writes or not all(_is_controller(manager) for manager, _, _ in writes)
+
+
+def changes_content(identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext) -> bool:
+    """Check whether a write has changed more than the status or the replica count, whoever has made it.
+
+    Binding a PVC to its volume only adds fields. It completes the creation of both objects, so it is not a change to undo.
+    """
+    fields = [field for field in drift(identity, before, after, context) if field.path != "spec.replicas"]
+    if identity.group_resource in _BOUND_BY_CONTROLLER:
+        return any(field.before is not MISSING for field in fields)
+    return bool(fields)
 
 
 def may_be_restore(before: JsonObject | None, after: JsonObject | None) -> bool:

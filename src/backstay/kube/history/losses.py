@@ -27,7 +27,7 @@ from backstay.kube.export.facts import look_up, restores_pod, selects_pods
 from backstay.kube.export.references import CONTAINERS, Reference, deleted_with, needs, storage_of, uses
 from backstay.kube.finalizers import is_same_and_whole, is_terminating
 from backstay.kube.helm import RECORD_PREFIX, is_uninstalling
-from backstay.kube.history.edits import is_edit
+from backstay.kube.history.edits import changes_content, is_edit
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.printers.label_selectors import LabelSelector
 from backstay.kube.resources import Resource
@@ -80,6 +80,8 @@ class Loss(NamedTuple):
     """For `CREATED`, `object` is the new object, and `revision` the last one without it."""
     after: JsonObject | None = None
     """For `CHANGED`: the next version."""
+    is_by_controller: bool = False
+    """Whether it is a controller's change, which counts only because the user has named the object."""
 
     @property
     def is_in_gap(self) -> bool:
@@ -359,13 +361,14 @@ class Losses:
         is_marked_now = is_uninstalling(after) and not is_uninstalling(obj.json)
         if is_marked_now or not is_same_and_whole(obj.json, after):
             yield Loss(obj, revision, self)
-        elif (
-            obj.json
-            and after
-            and self.counts_edits(obj.identity)
-            and is_edit(obj.identity, obj.json, after, self._context)
-        ):
-            yield Loss(obj, revision, self, change=Change.CHANGED, after=after)
+        elif obj.json and after and self.counts_edits(obj.identity):
+            change = Loss(obj, revision, self, change=Change.CHANGED, after=after)
+            if is_edit(obj.identity, obj.json, after, self._context):
+                yield change
+            elif self.is_named_with_type(obj.identity) and changes_content(
+                obj.identity, obj.json, after, self._context
+            ):
+                yield change._replace(is_by_controller=True)
 
     def _counts(self, item: KeyValue) -> bool:
         """Whether a put may be a part of an accident. Helm first creates its record, and a bad change may create objects."""

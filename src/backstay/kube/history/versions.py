@@ -5,6 +5,9 @@ A version is plausible if its object would be overwritten, and if
 * it is the one before the object's last change, or
 * the edit that has ended it is still in effect, and no backup has run between that edit and the chosen state.
 
+If a controller has made the last change, the version before the last edit by a person is always plausible. A controller's earlier
+changes are only listed.
+
 So a harmless annotation does not hide the new password before it. A value that was itself replaced later is only listed.
 """
 
@@ -13,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from enum import IntEnum
 
+from backstay.kube.compare import Change
 from backstay.kube.helm import revision_of
 from backstay.kube.history.accidents import Accident
 from backstay.kube.history.losses import Loss, Losses, Present
@@ -49,6 +53,8 @@ class VersionReview:
         self._reaches_unnamed = prunes or len(self._named) < len(objects)
         self._changed: dict[bytes, set[str]] = {}
         """The fields that the accidents so far have changed in each object."""
+        self._overridden: set[bytes] = set()
+        """The objects for which only changes by controllers have been found so far."""
         differing = {obj.key for obj in objects if state.differs(obj, present(obj))}
         # Of a whole type, the objects that will be replaced matter. If there are none, the user means another change.
         relevant = (obj for obj in objects if not differing or obj.key in differing or obj.key in self._named)
@@ -65,6 +71,10 @@ class VersionReview:
         hit = [loss for key, loss in accident.versions.items() if key in self._known]
         weights = [(self._weigh(loss, accident), self._version(loss.object)) for loss in hit]
         for loss in hit:
+            if not loss.is_by_controller:
+                self._overridden.discard(loss.object.key)
+            elif loss.object.key not in self._changed:
+                self._overridden.add(loss.object.key)
             self._changed.setdefault(loss.object.key, set()).update(self._fields_of(loss))
         return max(weights, key=lambda pair: pair[0], default=(Weight.NONE, None))
 
@@ -83,6 +93,10 @@ class VersionReview:
             return Weight.NONE
         self._known[obj.key].append(obj)
         is_last_change = obj.key not in self._changed
+        if loss.is_by_controller and not is_last_change:
+            return Weight.LISTED
+        if obj.key in self._overridden and loss.change is Change.CHANGED:
+            return Weight.PLAUSIBLE
         if is_overwritten and (is_last_change or (self._is_in_effect(loss) and not self._is_backed_up(loss))):
             return Weight.PLAUSIBLE
         return Weight.LISTED

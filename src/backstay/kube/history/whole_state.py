@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
+from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Accident, EarlierChanges
 from backstay.kube.values import Identity, KubernetesObject
 
@@ -56,6 +57,8 @@ class WholeState:
     """The time between this state and the accident."""
     whole_accident: LostObjects | None = None
     """What the accident has deleted in any scope; None if no history tells that."""
+    revoked: frozenset[Reference] = frozenset()
+    """The objects that granted access and were deleted just before the incident, presumably on purpose."""
     newer: LostObjects | None = None
     """The deleted objects of which this state lacks the last version."""
     passed_over: tuple[LostObjects, ...] = ()

@@ -128,7 +128,7 @@ class Lacks:
             if (step.may_be_created or step.action is Action.OVERWRITE) and step.creator is not Creator.HISTORY
         ]
         found = [lack for step in written for lack in (*self._referred(step), *self._pull_secrets(step))]
-        found += self._bindings(written)
+        found += sorted(self._bindings(written), key=lambda lack: not lack.is_revoked)
         return list({lack.reference: lack for lack in reversed(found)}.values())[::-1]
 
     def _referred(self, step: Step) -> Iterator[Lack]:
@@ -194,12 +194,20 @@ class Lacks:
         choices = [Choice(self._objects.find(name)) for name in ("rolebindings", "clusterrolebindings") if users]
         for binding in (obj for choice in choices for obj in self._objects.objects(choice)):
             reference = Reference.to(binding.identity)
-            if reference in self._steps or self._wanted.excluded.has(binding.identity):
+            planned = self._steps.get(reference)
+            if (planned is not None and not planned.is_withheld) or self._wanted.excluded.has(binding.identity):
                 continue
             for subject in _subjects_of_binding(binding):
                 if (account := accounts.get(subject)) is not None and self._is_missing(reference):
-                    why = f"it gave rights to {account}, and is not selected"
-                    yield Lack(reference, users[account], why, self._remedies.by_naming(binding.identity))
+                    is_revoked = planned is not None and reference in self._wanted.revoked
+                    fate = "was deleted before the incident" if is_revoked else "is not selected"
+                    yield Lack(
+                        reference=reference,
+                        user=users[account],
+                        why=f"it gave rights to {account}, and {fate}",
+                        remedy=self._remedies.by_naming(binding.identity),
+                        is_revoked=is_revoked and users[account] != account,
+                    )
 
     def _is_missing(self, reference: Reference) -> bool:
         return is_gone(self._living.referred(reference))

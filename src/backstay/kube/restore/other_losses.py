@@ -53,6 +53,12 @@ def naming(objects: Sequence[KubernetesObject]) -> list[str]:
     return [full_name_of(identity) for identity in _outermost(objects)]
 
 
+def uncovered(objects: Sequence[KubernetesObject], named: Sequence[KubernetesObject]) -> list[Identity]:
+    """Return the `objects` that a restore of `named` does not select."""
+    selected = _outermost(named)
+    return [identity for identity in _outermost(objects) if identity not in selected]
+
+
 def summary(objects: Sequence[KubernetesObject]) -> str:
     """The names of `objects` for people, such as `namespaces/pay (4 objects), configmaps/shop/menu`."""
     names = [

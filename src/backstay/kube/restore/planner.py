@@ -10,12 +10,13 @@ from contextlib import suppress
 
 from backstay import errors
 from backstay.errors.suggest import advice
+from backstay.kube.access_control import requires_name
 from backstay.kube.api_server import Endpoint, Served
 from backstay.kube.api_server.client import TypeUnavailable
 from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of, why_not_needed
-from backstay.kube.export.drift import is_authored, written_fields
+from backstay.kube.export.drift import drift, is_authored, written_fields
 from backstay.kube.export.facts import look_up, namespaces_being_deleted, restores_pod, selects_pods, status_is_data
 from backstay.kube.export.references import (
     Reference,
@@ -126,6 +127,11 @@ class Planner:
         self._patches = StepPatches(self._patcher, objects, living, self.context, patchable)
         self._single_overwritten = self._references(overwrite if self._is_undo else wanted.overwritten)
         self._steps: dict[Reference, Step] = {}
+        self._selected: set[bytes] = set()
+        self._revoked: frozenset[Reference] = frozenset()
+        """The selected objects whose access was revoked just before the incident."""
+        self._withheld: dict[Reference, tuple[KubernetesObject, str]] = {}
+        """The objects that are only listed, each with the reason."""
         self._referred: dict[Reference, None] = {}
         """The objects that other objects need, in the order in which they were found."""
         self._called: set[Reference] = set()
@@ -140,7 +146,10 @@ class Planner:
 
         Raises `PATCH_INVALID`.
         """
-        for obj in choose(self._objects, self._wanted):
+        chosen = list(choose(self._objects, self._wanted))
+        self._selected = {obj.key for obj in chosen}
+        self._revoked = self._wanted.revoked.intersection(Reference.to(obj.identity) for obj in chosen)
+        for obj in chosen:
             self._consider(obj)
         self._add_dependents(self._steps.values())
         self._add_unfinished_relatives()
@@ -153,6 +162,7 @@ class Planner:
             )
         for second in filter(self._make_body, self._storage.second_contents):
             self._steps[second.reference] = second
+        self._add_withheld()
         self._add_unselected()
         self._patcher.require_all_used()
         plan = Plan(sorted(self._steps.values(), key=lambda planned: (rank(planned.identity), planned.identity)))
@@ -300,10 +310,32 @@ class Planner:
         self._called.update(services)
         self._referred.update(dict.fromkeys(services))
 
-    def _consider(self, obj: KubernetesObject, *, is_dependency: bool = False) -> None:
+    def _why_withheld(self, obj: KubernetesObject, *, is_needed: bool) -> str:
+        """Return why restoring the object could grant access that the user has not asked for, or an empty string."""
+        reference = Reference.to(obj.identity)
+        if reference in self._named:
+            return ""
+        if reference in self._wanted.revoked and not is_needed:
+            return "deleted before the incident, so this access may have been revoked on purpose"
+        if requires_name(obj.identity) and obj.key not in self._selected:
+            living = self._living.referred(reference)
+            if is_gone(living) or drift(obj.identity, obj.json or {}, living or {}, self.context):
+                return "outside the selection, this kind is restored only by name"
+        return ""
+
+    def _add_withheld(self) -> None:
+        for reference, (obj, why) in self._withheld.items():
+            if reference not in self._steps:
+                step = self._steps[reference] = Step(obj.identity, Action.LEAVE, is_withheld=True)
+                step.leave_out(why, self._living.referred(reference))
+
+    def _consider(self, obj: KubernetesObject, *, is_dependency: bool = False, is_needed: bool = False) -> None:
         """Add the step for one object."""
         identity, reference = obj.identity, Reference.to(obj.identity)
         if reference in self._steps or self._wanted.excluded.has(identity):
+            return
+        if why_withheld := self._why_withheld(obj, is_needed=is_needed):
+            self._withheld[reference] = obj, why_withheld
             return
         why, creator = self._origin(obj)
         step = self._steps[reference] = Step(identity, Action.LEAVE, stored=obj.json or {}, creator=creator)
@@ -395,9 +427,12 @@ class Planner:
     def _refer_to_needs(self, step: Step) -> None:
         identity, stored = step.identity, step.stored
         step.owners = tuple(self._owners(identity, stored))
-        self._referred.update(dict.fromkeys(needs(identity, stored)))
+        # An object that has survived does not justify restoring access that was revoked.
+        has_survived = text(step.living, "metadata", "uid") == text(stored, "metadata", "uid") and not step.was_missing
+        skipped = self._revoked if has_survived else frozenset()
+        self._referred.update((needed, None) for needed in needs(identity, stored) if needed not in skipped)
         self._refer_to_services(identity.group, stored)
-        self._referred.update(dict.fromkeys(uses(identity, stored)))
+        self._referred.update((used, None) for used in uses(identity, stored) if used not in skipped)
         if (
             identity.group_resource == "statefulsets.apps"
         ):  # also of former replicas, or scaling up would make empty ones
@@ -668,7 +703,7 @@ class Planner:
     def _require(self, reference: Reference) -> Step | None:
         """Add an object that another object needs. Returns None if the source lacks it, or if it is excluded."""
         if reference not in self._steps and (found := self.stored(reference)) is not None:
-            self._consider(found, is_dependency=not self._is_selected(found))
+            self._consider(found, is_dependency=not self._is_selected(found), is_needed=True)
         return self._steps.get(reference)
 
     def _is_selected(self, obj: KubernetesObject) -> bool:

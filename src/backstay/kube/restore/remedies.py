@@ -54,7 +54,7 @@ class Remedies:
                 step.remedy = self.by_overwriting(step.identity)
             elif step.is_left_out or (step.problem and step.left in (Left.DATA, Left.MADE) and step.cause is None):
                 step.remedy = step.remedy or self._of_left_out(step)
-            if step.is_left_out and self._is_asked_for(step):
+            if step.is_left_out and not step.is_withheld and self._is_asked_for(step):
                 step.problem = step.why
 
     def _of_left_out(self, step: Step) -> str:

@@ -61,6 +61,15 @@ class ResultCheck:
 
     def remarks(self, plan: Plan) -> Iterator[errors.BackstayError]:
         """The differences that are probably intended. A person reads them as remarks, and a program as `RESTORE_CONFLICT`."""
+        if bindings := plan.revoked_bindings:
+            yield errors.RestoreConflict(
+                f"restored workloads are missing {counted(len(bindings), 'role binding')}, deleted before the incident",
+                why=", ".join(str(binding.reference) for binding in bindings[:_MOST_NAMED]),
+                next_step=_lines(
+                    "if this access was revoked on purpose, no action is needed. Otherwise:",
+                    *(binding.remedy for binding in bindings[:_MOST_NAMED]),
+                ),
+            )
         if later := [step for step in plan.of(Action.CONFLICT) if step.is_later_work]:
             yield errors.RestoreConflict(
                 f"{counted(len(later), 'object was', 'objects were')} changed after the accident, and left alone",

@@ -47,6 +47,8 @@ class Wanted:
     """The types of which the user has asked for all objects. A category such as `all` names no type."""
     with_volumes: bool = False
     """Whether the volumes and snapshot contents of another cluster are restored."""
+    revoked: frozenset[Reference] = frozenset()
+    """Access that was revoked just before the incident. It is restored only if it is named or a restored object needs it."""
 
     def selects(self, obj: KubernetesObject) -> bool:
         """Whether the types and labels select an object of the namespace, and no exclusion has it."""

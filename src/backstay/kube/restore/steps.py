@@ -193,6 +193,8 @@ class Step:
     """Whether the user has named this very object, as an argument or with --overwrite."""
     is_dependency: bool = False
     """Whether the object is in the plan only because another one needs it."""
+    is_withheld: bool = False
+    """Whether the object is not restored because it could grant access or intercept requests."""
     is_confined: bool = False
     """Whether it has lost the marks by which it would act on objects outside the selection."""
     is_unseen: bool = False
@@ -330,6 +332,8 @@ class Lack(NamedTuple):
     user: Reference
     why: str
     remedy: str
+    is_revoked: bool = False
+    """Whether it is a withheld binding of the selection for the ServiceAccount of a restored workload."""
 
 
 class OtherLosses(NamedTuple):
@@ -339,6 +343,8 @@ class OtherLosses(NamedTuple):
     command: str
     is_same_accident: bool
     """False if no history tells when they were deleted."""
+    withheld: list[tuple[Identity, str]]
+    """The `objects` that `command` omits because they could grant access or intercept requests, each with its own command."""
 
 
 @dataclass(slots=True)
@@ -354,7 +360,9 @@ class Plan:
     next_command: str = ""
     """Repeats the restore, and replaces what is in its way."""
     outside: list[Step] = field(default_factory=list)
-    """The objects of the same accident that the user has not selected. They are steps of the whole plan."""
+    """The objects of the same incident that selected objects refer to. They are steps of the whole plan."""
+    unrelated: list[KubernetesObject] = field(default_factory=list)
+    """The objects that were deleted at about the same time, but that no selected object needs, owns or refers to."""
     whole_command: str = ""
     """Restores the selection together with the objects `outside` of it."""
     is_chosen: bool = False
@@ -390,10 +398,16 @@ class Plan:
         return [step for step in self.steps if step.action.writes or step.action is Action.DEFER]
 
     @property
+    def revoked_bindings(self) -> list[Lack]:
+        """The withheld bindings without which a restored workload may not work."""
+        return [lack for lack in self.lacks if lack.is_revoked]
+
+    @property
     def is_complete(self) -> bool:
         """Whether the plan is known to make the selection equal to the source."""
         return (
             self.added == self.pruned
+            and not self.revoked_bindings
             and self.obstacles == self.removed
             and not any(
                 step.problem

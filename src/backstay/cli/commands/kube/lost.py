@@ -80,8 +80,9 @@ def lost(
 
     A Terminating object counts as deleted; one that controllers create, or a finished Job, only if you name it or its type. If
     --from is a repository and --to is `live`, the old state is the one before the latest
-    deletion of objects, or before the latest change of an object that you name. etcd's own history is searched too. --at chooses
-    another old state. Without --at, the namespaces and definitions that were deleted in the last seven days are listed too.
+    deletion of objects, or before the latest change of an object that you name. If nothing was deleted, it is a state before the
+    latest change. etcd's own history is searched too. --at chooses another old state. Without --at, the namespaces and
+    definitions that were deleted in the last seven days are listed too.
 
     If this host cannot read etcd and --to is not given, the new state is the newest saved state, and the exit status is 3.
 

@@ -96,9 +96,11 @@ def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> i
     with --overwrite. Objects that were added since are listed, also with the exit status 3; --prune deletes them. What is replaced
     or deleted is saved first, in the state directory.
 
-    On a terminal, the plan has the whole accident: also its objects outside of your selection, what must be overwritten, and
-    what controllers have put in the way, such as an empty claim. You take all of it, only what is missing, or nothing; what you
-    leave is no error. --yes alone overwrites and removes nothing, and prints the one command for the whole. No volume is deleted.
+    Interactively, the plan also covers the rest of the incident: objects that your selection refers to, what must be overwritten,
+    and what controllers have put in the way, such as an empty claim. You can accept all of it, only what is missing, or nothing;
+    declining a part is not an error. --yes alone does not overwrite or remove anything, and prints the command that does. No
+    volume is deleted. Roles, role bindings, ServiceAccounts and Secrets that were deleted just before the incident are only
+    listed, unless you name them or a restored object needs them.
 
     Without SOURCE, all repositories of backstay.toml are asked. In a repository, the command reads the state before the latest
     deletion of objects that you ask for, or else before their latest change. It also searches the history of the running etcd,
@@ -127,4 +129,4 @@ def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> i
         screens.show_result(chosen)
         remarks = job.finish(chosen)
         screens.show_ending(chosen, remarks)
-    return ExitStatus.WARNINGS if remarks and not chosen.is_chosen else None
+    return ExitStatus.WARNINGS if chosen.revoked_bindings or (remarks and not chosen.is_chosen) else None

@@ -24,6 +24,7 @@ from backstay.kube.restore.other_losses import summary
 from backstay.kube.restore.steps import Action, Addition, Cause, Obstacle, ObstacleKind, Outcome, Plan, Step
 from backstay.kube.restore.volumes import Data, Fate
 from backstay.kube.safe_access import mappings, text
+from backstay.kube.values import Identity
 from backstay.text.plural import counted, plural
 from backstay.text.times import moment_text
 
@@ -183,6 +184,12 @@ def _rest_of_accident(plan: Plan) -> Iterator[str]:
             f"NOT SELECTED  lost in the same accident, and {fate}",
             f"  {_named(map(_title, plan.outside))}",
         )
+    if plan.unrelated:
+        yield from (
+            "",
+            "NOT RESTORED  deleted at about the same time, but no selected object needs it",
+            f"  {printable(summary(plan.unrelated))}",
+        )
 
 
 def ending_text(plan: Plan, time: datetime | None, now: datetime) -> str:
@@ -271,20 +278,35 @@ def other_losses_text(plan: Plan) -> str:
         has_own_advice = plan.next_command and not plan.is_chosen
         command = "" if has_own_advice else plan.whole_command or plan.next_command
         return f"\n\nTo restore the rest of the accident:\n  {command}" if command else ""
-    when = "in the same accident" if losses.is_same_accident else "since this state"
-    names = wrapped_lines(f"  {printable(summary(losses.objects))}")
-    return f"\n\nSTILL MISSING  deleted {when}, and not selected\n{names}\nTo restore that too:\n  {losses.command}"
+    when = "at about the same time" if losses.is_same_accident else "since this state"
+    lines = ["", "", f"STILL MISSING  deleted {when}, and not selected"]
+    lines.append(wrapped_lines(f"  {printable(summary(losses.objects))}"))
+    if plan.whole_command and plan.whole_command != losses.command:
+        lines += ["To restore the objects that your selection refers to:", f"  {plan.whole_command}"]
+    if losses.command:
+        but = ", except for access control" if losses.withheld else ""
+        lines += [f"To restore that too{but}:", f"  {losses.command}"]
+    if losses.withheld:
+        lines.append("Access may have been revoked on purpose. If not, restore each object by name:")
+        lines += [f"  {command}" for _, command in losses.withheld[:_MOST_LISTED]]
+        lines += _unlisted(losses.withheld)
+    return "\n".join(lines)
 
 
 def other_losses_plain(plan: Plan) -> Plain:
     """What is missing outside the selection, as data."""
     if (losses := plan.other_losses) is None:
         return None
-    names: list[Plain] = [
-        {"resource": identity.group_resource, "namespace": identity.namespace, "name": identity.name}
-        for identity in (obj.identity for obj in losses.objects)
-    ]
-    return {"objects": names, "sameAccident": losses.is_same_accident, "remedy": losses.command}
+
+    def name(identity: Identity) -> dict[str, Plain]:
+        return {"resource": identity.group_resource, "namespace": identity.namespace, "name": identity.name}
+
+    return {
+        "objects": [name(obj.identity) for obj in losses.objects],
+        "sameAccident": losses.is_same_accident,
+        "remedy": losses.command,
+        "withheld": [{**name(identity), "remedy": command} for identity, command in losses.withheld],
+    }
 
 
 def _new_addresses(plan: Plan) -> Iterator[str]:

@@ -1,6 +1,6 @@
 """`backstay kube search`: find objects by text, label, field or JSONPath, also in older revisions.
 
-Values of Secrets are removed before the search, so that nobody can guess them.
+A match in the value of a Secret is listed without that value.
 """
 
 from __future__ import annotations
@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from backstay import errors
+from backstay.cli import invocation
 from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.progress import watched
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
+from backstay.errors import ExitStatus
 from backstay.kube.resource_arguments import warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.sources import find_repository
@@ -26,11 +28,11 @@ if TYPE_CHECKING:
     from backstay.kube.objects import Objects
     from backstay.kube.resources import Resource
     from backstay.kube.search import Match, Search
-    from backstay.kube.values import KubernetesObject
+    from backstay.kube.values import JsonObject, KubernetesObject
 
 _FOUND_NOTHING = 1
 _NO_MATCH = "no object matches"
-_SECRETS_HIDDEN = "the values of Secrets were not searched; to search them, add --show-secrets"
+_SECRETS_HIDDEN = "the values of Secrets were not searched; to search them, remove --skip-secrets"
 
 
 class Hit(NamedTuple):
@@ -57,7 +59,8 @@ class Hit(NamedTuple):
 @click.option("--ignore-case", is_flag=True, help="Ignore the difference between capital and small letters.")
 @click.option("--history", is_flag=True, help="Search all kept days and revisions, also deleted objects.")
 @click.option("--managed-fields", is_flag=True, help="Search metadata.managedFields too.")
-@click.option("--show-secrets", is_flag=True, help="Search and show the values of Secrets too.")
+@click.option("--show-secrets", is_flag=True, help="Show the matching values of Secrets, not only their names.")
+@click.option("--skip-secrets", is_flag=True, help="Do not search the values of Secrets.")
 @click.option(
     "--limit", type=click.IntRange(min=1), default=1000, show_default=True, help="Stop after this many matches."
 )
@@ -76,23 +79,30 @@ def command(
     history: bool,
     managed_fields: bool,
     show_secrets: bool,
+    skip_secrets: bool,
     limit: int,
     kube: KubeSettings,
 ) -> int | None:
     """Find objects of SOURCE that meet all given conditions: TEXT, --label, --field and --jsonpath.
 
     With --label, --field or --jsonpath, a single argument after SOURCE is the TYPE, not the TEXT.
-    The exit status is 1
-    if nothing was found. Values of Secrets are searched and shown only with --show-secrets; TEXT may be plain or base64.
+    TEXT is also searched in the values of Secrets, in plain text and in base64, but these values are shown only with
+    --show-secrets. The exit status is 1 if nothing was found, or 3 if the newest saved state could not be read.
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))
     searches = _searches(text, label, field, jsonpath, ignore_case=ignore_case)
-    find = partial(_hits, searches=searches, show_secrets=show_secrets, managed=managed_fields)
+    hides_secrets = bool(text) and skip_secrets
+    find = partial(
+        _hits,
+        searches=searches,
+        show_secrets=show_secrets and not skip_secrets,
+        reads_secrets=bool(text) and not skip_secrets,
+        managed=managed_fields,
+    )
     wanted = "" if ignore_case else text
     versions = partial(
-        _objects, types=types, namespace=namespace, wanted=wanted, history=history, show_secrets=show_secrets
+        _objects, types=types, namespace=namespace, wanted=wanted, history=history, reads_secrets=not skip_secrets
     )
-    hides_secrets = bool(text) and not show_secrets
     repository = find_repository(source, kube.sources.access)
     if history and repository is not None and not (repository[1] or kube.sources.at or kube.revision):
         from backstay.undelete.kept_objects import KeptObjects
@@ -113,7 +123,9 @@ def command(
         for hit in hits:
             secrets.count(hit.object)
         call.show([_plain(match) for match in hits], lambda: _table(hits, history=history))
-    return None if hits else _FOUND_NOTHING
+    if hits:
+        return None
+    return ExitStatus.WARNINGS if invocation.current().has_omissions else _FOUND_NOTHING
 
 
 def _first_hits(call: Call, found: Iterator[Hit], limit: int) -> list[Hit]:
@@ -181,14 +193,14 @@ def _searches(text: str, label: str, field: str, jsonpath: str, *, ignore_case: 
 
 
 def _objects(
-    objects: Objects, types: str, namespace: str | None, wanted: str, *, history: bool, show_secrets: bool
+    objects: Objects, types: str, namespace: str | None, wanted: str, *, history: bool, reads_secrets: bool
 ) -> Iterator[KubernetesObject]:
     """The objects to search, without those that obviously do not contain `wanted`."""
     from backstay.kube.objects import Choice
     from backstay.kube.search_prefilter import may_be_default, sieve_for
 
     is_default = bool(wanted) and may_be_default(wanted, objects)
-    sieve = sieve_for(wanted, objects.release, shows_secrets=show_secrets, is_default=is_default)
+    sieve = sieve_for(wanted, objects.release, shows_secrets=reads_secrets, is_default=is_default)
     chosen = [Choice(objects.find(type_name), namespace) for type_name in types.split(",") if type_name]
     for choice in chosen or [Choice(None, namespace)]:
         if history:
@@ -198,20 +210,32 @@ def _objects(
 
 
 def _hits(
-    every: Iterator[KubernetesObject], searches: list[Search], *, show_secrets: bool, managed: bool
+    every: Iterator[KubernetesObject], searches: list[Search], *, show_secrets: bool, reads_secrets: bool, managed: bool
 ) -> Iterator[Hit]:
-    from backstay.kube.printers.objects import without_managed_fields
-    from backstay.kube.redaction import redact
+    """Yield the matches of the last search, which is the most specific, in the objects that meet all `searches`.
 
+    With `reads_secrets`, the last search also looks at redacted values, and reports only the paths that match.
+    """
+    from backstay.kube.printers.objects import without_managed_fields
+    from backstay.kube.redaction import REDACTED, redact
+    from backstay.kube.search import Match
+
+    def searched(json: JsonObject) -> JsonObject:
+        return json if managed else without_managed_fields(json)
+
+    *filters, last = searches
     for obj in every:
         given = obj if show_secrets else redact(obj)
-        if given.json is None:
+        if given.json is None or obj.json is None:
             continue
-        item = given.json if managed else without_managed_fields(given.json)
-        answers = [list(search(item)) for search in searches]
-        if all(answers):
-            # Show only the matches of the last search, because it is the most specific.
-            yield from (Hit(given, match) for match in answers[-1])
+        item = searched(given.json)
+        if not all(list(search(item)) for search in filters):
+            continue
+        matches = list(last(item))
+        if reads_secrets and given is not obj:
+            visible = {match.path for match in matches}
+            matches += [Match(match.path, REDACTED) for match in last(searched(obj.json)) if match.path not in visible]
+        yield from (Hit(given, match) for match in matches)
 
 
 def _table(hits: list[Hit], *, history: bool) -> str:

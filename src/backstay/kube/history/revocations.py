@@ -1,0 +1,35 @@
+"""Separates access that was revoked just before an incident from the incident itself."""
+
+from collections.abc import Sequence
+
+from backstay.kube.access_control import grants_access
+from backstay.kube.export.references import Reference
+from backstay.kube.history.accidents import Accident
+from backstay.kube.history.losses import Loss
+from backstay.kube.values import Identity
+
+
+def revoked_before(accident: Accident, nearby: Sequence[Loss] = ()) -> frozenset[Reference]:
+    """Return the roles, bindings, ServiceAccounts and Secrets that were deleted before the first other object of `accident`.
+
+    `nearby` are the deletions at about the same time in the whole cluster. If the incident affected only such objects, they are
+    what the user wants back, so the result is empty.
+    """
+    # A namespace that the user has specified stands for everything in it.
+    scope = accident.first.losses
+    contents = [loss for loss in nearby if scope.is_named(_namespace_of(loss.object.identity))]
+    others = [loss.revision for loss in (*accident.versions.values(), *contents) if not grants_access(loss.object)]
+    if not others:
+        return frozenset()
+    start = min(others)
+    deletions = sorted((*accident.deletions.values(), *nearby), key=lambda loss: loss.revision)
+    last_deletions = {loss.object.key: loss for loss in deletions}
+    return frozenset(
+        Reference.to(loss.object.identity)
+        for loss in last_deletions.values()
+        if loss.revision < start and grants_access(loss.object)
+    )
+
+
+def _namespace_of(identity: Identity) -> Identity:
+    return Identity("", "v1", "namespaces", "Namespace", "", identity.namespace)

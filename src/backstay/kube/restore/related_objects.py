@@ -1,0 +1,86 @@
+"""Finds the objects outside a selection that selected objects refer to.
+
+The planner adds what built-in kinds need and what any object owns. Custom resources declare neither, so their references are
+recognised by the Kubernetes API conventions: a field such as `resourceRef` with a `name`, or one such as `gatewayClassName`.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from backstay.kube.access_control import requires_name
+from backstay.kube.export.references import CONTAINERS
+from backstay.kube.helm import release_of, revision_of
+from backstay.kube.resources import is_of_kubernetes
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
+
+_REFERENCE_SUFFIXES = ("ref", "refs", "reference", "references")
+
+
+class _Mention(NamedTuple):
+    """A name in an object. `field` is the name of the enclosing field, in lower case and without punctuation."""
+
+    name: str
+    field: str
+    kind: str
+    namespace: str
+
+    def matches(self, target: Identity, own_namespace: str) -> bool:
+        if target.namespace and target.namespace != (self.namespace or own_namespace):
+            return False
+        if self.namespace and not target.namespace and not self.kind:
+            return False
+        if self.kind:
+            return self.kind == target.kind
+        if target.kind.lower() in self.field:
+            return True
+        return self.field.endswith(_REFERENCE_SUFFIXES) and not is_of_kubernetes(target.group)
+
+
+def referred_objects(selected: Iterable[JsonObject], candidates: Sequence[KubernetesObject]) -> list[KubernetesObject]:
+    """Return the `candidates` that a selected object refers to, directly or through another candidate.
+
+    Namespaces and CustomResourceDefinitions are never returned, because specifying one selects everything in it.
+    """
+    unrelated = [obj for obj in candidates if obj.identity.kind not in CONTAINERS and not requires_name(obj.identity)]
+    related: list[KubernetesObject] = []
+    pending = list(selected)
+    while pending and unrelated:
+        found = _referred_by(pending.pop(), unrelated)
+        keys = {obj.key for obj in found}
+        unrelated = [obj for obj in unrelated if obj.key not in keys]
+        related += found
+        pending += [obj.json or {} for obj in found]
+    return related
+
+
+def _referred_by(referrer: JsonObject, candidates: Sequence[KubernetesObject]) -> list[KubernetesObject]:
+    if revision_of(referrer):  # a Helm release record lists every object of its release
+        return [obj for obj in candidates if release_of(obj.json) == release_of(referrer)]
+    content = {name: value for name, value in referrer.items() if name != "metadata"}
+    mentions: dict[str, list[_Mention]] = {}
+    for part in (content, mapping(referrer, "metadata", "annotations")):
+        for mention in _mentions(part, ""):
+            mentions.setdefault(mention.name, []).append(mention)
+    namespace = text(referrer, "metadata", "namespace")
+    return [
+        obj
+        for obj in candidates
+        if any(mention.matches(obj.identity, namespace) for mention in mentions.get(obj.identity.name, ()))
+    ]
+
+
+def _mentions(value: object, field: str) -> Iterator[_Mention]:
+    if isinstance(value, list):
+        for item in value:
+            yield from _mentions(item, field)
+    elif isinstance(value, dict):
+        namespace = text(value, "namespace")
+        if name := text(value, "name"):
+            yield _Mention(name, field, text(value, "kind"), namespace)
+        for key, item in value.items():
+            inner = "".join(filter(str.isalnum, key.rpartition("/")[2])).lower()
+            if isinstance(item, str):
+                yield _Mention(item, inner, "", namespace)
+            else:
+                yield from _mentions(item, inner)
