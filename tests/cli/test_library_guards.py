@@ -18,9 +18,6 @@ from backstay.cli.app import run
 from backstay.crypto import read_recipients
 from backstay.crypto.key_slots import read_identities
 from backstay.errors import BackstayError
-from backstay.resolve import deprecated
-from backstay.resolve.identities import read_identity, unpacking_with
-from backstay.sources import Selection
 from tests.support.backups.sample_repository import Cluster
 from tests.support.commands.repository_cli import forget_daily_keys
 from tests.support.samples import golden
@@ -159,27 +156,14 @@ def by_library(workdir: Path, guard: Guard) -> None:
         list(backup.list())
 
 
-def by_released_function(workdir: Path, guard: Guard) -> None:
-    """`backstay.sources.open_source`, which takes identities that are read already."""
-    key = workdir / guard.key
-    with deprecated.open_source(
-        str(workdir / guard.source),
-        identities=read_identities(read_identity(key), str(key)) if guard.key else (),
-        at=guard.at,
-        unpacking=unpacking_with([str(key)], {}),
-    ) as source:
-        list(source.keys(Selection()))
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("guard", GUARDS, ids=lambda guard: f"{guard.spoil.__name__}-{guard.code}")
 def test_every_entry_point_refuses_with_the_same_error(workdir: Path, guard: Guard) -> None:
     guard.spoil(workdir)
     assert by_command(workdir, guard) == guard.code
-    for door in (by_library, by_released_function):
-        with pytest.raises(BackstayError) as refused:
-            door(workdir, guard)
-        assert refused.value.kind.code == guard.code, door
+    with pytest.raises(BackstayError) as refused:
+        by_library(workdir, guard)
+    assert refused.value.kind.code == guard.code
 
 
 def test_every_entry_point_opens_a_valid_source(workdir: Path) -> None:
@@ -187,7 +171,6 @@ def test_every_entry_point_opens_a_valid_source(workdir: Path) -> None:
         guard = Guard(nothing, "", source)
         assert by_command(workdir, guard) == ""
         by_library(workdir, guard)
-        by_released_function(workdir, guard)
 
 
 def test_a_directory_locked_by_etcd_is_refused_by_every_entry_point(workdir: Path) -> None:
